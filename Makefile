@@ -49,7 +49,7 @@ $(RUNS): .venv/.ready
 	@test -x $(PYTHON) && $(PYTHON) -Pm pip --version >/dev/null 2>&1 || sh tests/machines/environment.sh $(PYTHON3) .venv
 	@echo "Installing Python packages into .venv, which takes a minute or two"
 	@sh tests/machines/install.sh $(PYTHON)
-	@$(PYTHON) -Pm compileall -q src/quorate tests/machines bench  # precompiled modules halve the start-up time
+	@$(PYTHON) -Pm compileall -q src/quorate tests/campaigns tests/machines bench  # precompiled modules halve the start-up time
 	@touch $@
 
 # Compile the test modules once, in two processes, so that the workers of the first run do not each compile them.
@@ -170,12 +170,7 @@ manual: .venv/.ready
 
 ## the reference pages, man pages and completions that are generated from the tables
 docs: .venv/.ready
-	@$(PYTHON) -Pm quorate.model.options > docs/reference/options.md
-	@$(PYTHON) -Pm quorate.tools.reference.settings docs/reference/configuration.md
-	@$(PYTHON) -Pm quorate.cli.commands_page docs/reference/commands.md
-	@$(PYTHON) -Pm quorate.tools.reference.access docs/dev/access.md
-	@$(PYTHON) -Pm quorate.console.api.reference docs/reference/console-api.json docs/dev/console-api.md
-	@$(PYTHON) -Pm quorate.cli.man_pages share
+	@$(PYTHON) -m generators
 	@$(PYTHON) -m tests.surface
 
 ## write all generated files again: those of make docs, the golden results, and costs that are out of bounds; read the diff

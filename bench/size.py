@@ -20,10 +20,10 @@ from pathlib import Path
 
 from bench import size_cibs
 from bench.figures import Figure
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import SeedPlan, SimulatedConfiguration
 from quorate.model import python
 from quorate.model.ids import SECOND
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import SeedPlan, SimulatedConfiguration
 
 NODES = ("n1", "n2", "n3")
 LOST = "n2"

@@ -18,8 +18,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import SeedPlan, SimulatedConfiguration
 from quorate.core.manager import Manager
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.messaging.engine import HeartbeatEngine
@@ -27,6 +25,8 @@ from quorate.host.services import keeper_program
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.engines import heartbeat
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import SeedPlan, SimulatedConfiguration
 
 WRITE_COUNT, IDLE_SECONDS, FAILOVER_SECONDS_MAX = 10, 10, 120
 FEW, MANY = 6, 30  # primitives

@@ -62,7 +62,7 @@ def nearest(path: str) -> list[str]:
         level = importers(level) - seen
         seen |= level
         if path.startswith("src/quorate/core/"):
-            level = {file for file in level if not file.startswith("src/quorate/campaigns/")}
+            level = {file for file in level if not file.startswith("tests/campaigns/")}
     return [file for file in seen if is_test(file)]
 
 
@@ -99,7 +99,7 @@ def is_test(path: str) -> bool:
 @cache
 def sources() -> dict[str, str]:
     """Map the path of every Python file to its text."""
-    folders = ("src", "tests", "demo", "bench", "agents")
+    folders = ("src", "tests", "generators", "bench", "agents")
     files = (file for folder in folders for file in sorted((ROOT / folder).rglob("*.py")))
     return {relative(file): file.read_text() for file in files}
 

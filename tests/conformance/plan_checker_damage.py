@@ -10,10 +10,10 @@ from random import Random
 
 from msgspec.structs import replace
 
-from quorate.campaigns.plan_checker import Instance, Phase
-from quorate.campaigns.plan_checker.cluster import Presence
-from quorate.campaigns.plan_checker.plan import CHANGING_OPERATIONS, Plan, Step
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
+from tests.campaigns.plan_checker import Instance, Phase
+from tests.campaigns.plan_checker.cluster import Presence
+from tests.campaigns.plan_checker.plan import CHANGING_OPERATIONS, Plan, Step
 
 NEW_ID = 1_000_000
 

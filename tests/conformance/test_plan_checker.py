@@ -10,10 +10,10 @@ from typing import NamedTuple
 import pytest
 from lxml import etree
 
-from quorate.campaigns.plan_checker import Cluster, Exemption, Rule, Unjudged, Verdict, check_plan, parse_graph
-from quorate.campaigns.plan_checker.plan import Plan
 from quorate.core.scheduler import schedule
 from quorate.model.graph import Graph
+from tests.campaigns.plan_checker import Cluster, Exemption, Rule, Unjudged, Verdict, check_plan, parse_graph
+from tests.campaigns.plan_checker.plan import Plan
 from tests.conformance.plan_checker_damage import DAMAGES
 from tests.conformance.scheduler_corpus import CORPUS, needs_corpus, read_as_live, read_cases, read_time
 

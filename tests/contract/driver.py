@@ -15,9 +15,6 @@ from typing import Protocol
 
 import pytest
 
-from quorate.campaigns.group.changes import NETWORKS
-from quorate.campaigns.group.changes import make_settings as agreed_settings
-from quorate.campaigns.group.cluster import EngineNode, engine_configuration
 from quorate.core.membership.configuration import engine_configuration_for
 from quorate.host import clock
 from quorate.model.engine import group
@@ -26,6 +23,9 @@ from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
+from tests.campaigns.group.changes import NETWORKS
+from tests.campaigns.group.changes import make_settings as agreed_settings
+from tests.campaigns.group.cluster import EngineNode, engine_configuration
 from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS
 

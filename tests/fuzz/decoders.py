@@ -29,7 +29,7 @@ from .target import Target, timed
 from .values import NUMBERS, Joined, Json, Packed, Repeated, Source, as_bytes, as_text, cases, type_info
 
 SOURCE = Path(quorate.__file__).parent
-_TEST_TOOLS = ("campaigns", "simulation", "lab")
+_TEST_TOOLS = ("simulation", "lab")
 _PATHS = ("path", "name", "file", "state_dir", "config")  # a function with such a parameter opens a file
 _ODD_DIGITS = ("0", "²", "٣", Repeated("9", 400), Repeated("9", 5_000))
 _GARBAGE = b"\xc1\x01"

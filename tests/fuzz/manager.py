@@ -19,7 +19,6 @@ from lxml import etree
 
 import quorate
 from quorate.base import kernel
-from quorate.campaigns.daily import configuration
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
@@ -37,6 +36,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.updaters import SimulatedUpdater, UpdateTaskModel, cluster_updates
 from quorate.simulation.world import World
+from tests.campaigns.daily import configuration
 
 from . import decoders
 from .decoder_table import SETTINGS

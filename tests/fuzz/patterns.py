@@ -42,7 +42,7 @@ class Expression(NamedTuple):
 def find_expressions() -> Iterator[Expression]:
     for path in sorted(SOURCE.rglob("*.py")):
         source = path.read_text()
-        if path.relative_to(SOURCE).parts[0] in ("campaigns", "simulation", "lab") or not _CALL.search(source):
+        if path.relative_to(SOURCE).parts[0] in ("simulation", "lab") or not _CALL.search(source):
             continue
         nodes = list(ast.walk(ast.parse(source)))
         names = {node.value: ast.unparse(node.targets[0]) for node in nodes if isinstance(node, ast.Assign)}

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.core.quorum import last_man
 from quorate.core.scheduler import schedule
 from quorate.model.agents import parse_metadata
@@ -23,6 +22,7 @@ from quorate.model.words import LocalizedError
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
 from quorate.tools.simulate.injection import parse_operation_spec
+from tests.campaigns.life.cluster import AdministeredCluster
 
 HUGE = (
     "9" * 30,

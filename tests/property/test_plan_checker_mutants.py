@@ -5,10 +5,10 @@ from functools import cache
 
 import pytest
 
-from quorate.campaigns import scheduler_mutants
-from quorate.campaigns.plan_checker import Rule, check_plan
 from quorate.core.scheduler import schedule
 from tests.build import clone, primitive
+from tests.campaigns import scheduler_mutants
+from tests.campaigns.plan_checker import Rule, check_plan
 from tests.property.drawn.inputs import NOW, draw_input
 from tests.unit.core.scheduler.colocated_clones_helpers import ordered
 from tests.unit.core.scheduler.policy_helpers import build

@@ -15,12 +15,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from quorate.campaigns import scheduler_mutants
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.policy import PACEMAKER, QUORATE
 from quorate.model.cib.digests import parameters_digest
 from quorate.model.graph import to_element
 from tests.build import VERSION, clone, live_cib, lrm_resource, lrm_rsc_op, monitored
+from tests.campaigns import scheduler_mutants
 from tests.property.drawn.campaign import judge_input
 from tests.property.drawn.comparison import compare
 from tests.property.drawn.differences import DIFFERENCES

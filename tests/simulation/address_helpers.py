@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.addresses.checkers import AddressChecker
-from quorate.campaigns.addresses.cluster import FORMATION_S, AddressCluster
-from quorate.campaigns.addresses.plan import (
+from quorate.model.ids import SECOND
+from tests.campaigns.addresses.checkers import AddressChecker
+from tests.campaigns.addresses.cluster import FORMATION_S, AddressCluster
+from tests.campaigns.addresses.plan import (
     AddressClusterPlan,
 )
-from quorate.campaigns.addresses.scenarios import SCENARIOS
-from quorate.model.ids import SECOND
+from tests.campaigns.addresses.scenarios import SCENARIOS
 
 FAULT_S = 8
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from quorate.campaigns.group.checkers import GroupChecker, ViewKey, _ManagerRun
-from quorate.campaigns.group.cluster import SOCKET_DELAY_NS, GroupCluster, Listener, StubManager
 from quorate.core.corosync import interface
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.model.engine import group
@@ -14,6 +12,8 @@ from quorate.model.ids import MILLISECOND, NodeId
 from quorate.simulation.engines.corosync import SimulatedCorosync
 from quorate.simulation.network import Network
 from quorate.simulation.world import Computer, World
+from tests.campaigns.group.checkers import GroupChecker, ViewKey, _ManagerRun
+from tests.campaigns.group.cluster import SOCKET_DELAY_NS, GroupCluster, Listener, StubManager
 
 MachineFactory = Callable[[NodeId, int], CorosyncGroup]
 

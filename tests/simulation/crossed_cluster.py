@@ -1,11 +1,11 @@
-"""A formed cluster of `quorate simulate --crossed` with all its checkers, for tests that have their own schedule."""
+"""A formed cluster of `python -m tests.campaigns --crossed` with all its checkers, for tests that have their own schedule."""
 
 import msgspec
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.crossed.cluster import CrossedCluster
-from quorate.campaigns.crossed.plan import draw_plan
 from quorate.model.ids import SECOND
+from tests.campaigns.crossed.cluster import CrossedCluster
+from tests.campaigns.crossed.plan import draw_plan
 
 
 def form_cluster(workload, fencing, nodes="pair-lock", token="token-1s", engine="views"):

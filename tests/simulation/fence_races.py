@@ -18,7 +18,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from quorate.campaigns.daily.configuration import format_primitive
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
@@ -29,6 +28,7 @@ from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.world import World
 from tests.build import cib_xml, device
+from tests.campaigns.daily.configuration import format_primitive
 from tests.simulation.pair_race import NODES, boot_ids, split, survivors
 from tests.simulation.race_sites import release
 from tests.simulation.race_sites.campaign import STORIES, simulate_site

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from quorate.campaigns.group.cluster import GroupCluster
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
+from tests.campaigns.group.cluster import GroupCluster
 
 
 def together(nodes: int = 3, links: tuple[str, ...] = ("lan",), token_ms: int = 1000) -> GroupCluster:

@@ -2,7 +2,6 @@
 
 from pathlib import Path
 
-from quorate.campaigns.daily.configuration import format_primitive
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
@@ -10,6 +9,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import World
 from tests.build import cib_xml, device, meta
+from tests.campaigns.daily.configuration import format_primitive
 from tests.simulation.fence_races import ENGINES, LONG_TOKEN_MS
 from tests.simulation.watchdog_cluster import LOCK
 from tests.unit.tools.served_cluster import crm, format_settings

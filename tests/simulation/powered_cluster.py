@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core import effects as fx
 from quorate.core.fencing import power_evidence
 from quorate.model.ids import MILLISECOND, SECOND
@@ -11,6 +10,7 @@ from quorate.simulation.cluster import FenceDevice, SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World
 from tests.build import cib_xml, device, settings
+from tests.campaigns.daily.configuration import format_primitive
 
 HOSTS = "n1 n2 n3"
 POWER = device("power", pcmk_host_list=HOSTS)

@@ -1,6 +1,6 @@
 """Mutants that each undo one fix, and the assertion that a regression test notices its mutant.
 
-Random runs rarely expose these bugs, so they are not among the mutants of `quorate simulate --mutants`.
+Random runs rarely expose these bugs, so they are not among the mutants of `python -m tests.campaigns --mutants`.
 """
 
 from __future__ import annotations
@@ -13,10 +13,6 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.campaigns import shipped
-from quorate.campaigns.daily import checkers
-from quorate.campaigns.group.cluster import GroupCluster
-from quorate.campaigns.random_faults.promise_checkers import ResetChecker
 from quorate.core.addresses import address
 from quorate.core.addresses.address import VirtualAddress
 from quorate.core.addresses.evidence import ProbeEvidence
@@ -40,6 +36,10 @@ from quorate.core.scheduler.state import overlaps
 from quorate.model.cib import node_names
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.world import Violation, World
+from tests.campaigns import shipped
+from tests.campaigns.daily import checkers
+from tests.campaigns.group.cluster import GroupCluster
+from tests.campaigns.random_faults.promise_checkers import ResetChecker
 
 Mutant = AbstractContextManager[object]
 

@@ -4,14 +4,14 @@ checkers.
 
 from __future__ import annotations
 
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import RECIPES, SELF_FENCING_RECIPES, SeedPlan
-from quorate.campaigns.random_faults.self_fencing import SERVICE
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.self_fencing.promises import AUTO
 from quorate.simulation.faults.surroundings import Partition
 from quorate.simulation.observers import Observer
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import RECIPES, SELF_FENCING_RECIPES, SeedPlan
+from tests.campaigns.random_faults.self_fencing import SERVICE
 
 
 class Schedule(Observer):

@@ -3,9 +3,9 @@
 import random
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily import configuration
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.campaigns.daily.run import SimulatedDay
+from tests.campaigns.daily import configuration
+from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from tests.campaigns.daily.run import SimulatedDay
 
 
 def start_database() -> SimulatedDay:

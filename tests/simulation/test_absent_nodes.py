@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.reload_scenarios import set_reload_mark
-from quorate.campaigns.daily.run import SimulatedDay
 from quorate.core.scheduler import unpack
 from quorate.diagnosis.prediction import NodesStop, predict
 from quorate.model import entries
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
+from tests.campaigns.daily.reload_scenarios import set_reload_mark
+from tests.campaigns.daily.run import SimulatedDay
 
 from .day_states import live_state, serving_places, settle
 

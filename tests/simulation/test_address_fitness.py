@@ -7,14 +7,14 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.addresses.cluster import AddressCluster
-from quorate.campaigns.addresses.plan import ADDRESS, DATABASE, NETWORK
-from quorate.campaigns.addresses.scenarios import SCENARIOS
 from quorate.core.addresses import fitness
 from quorate.core.scheduler.placement import addresses
 from quorate.model.ids import SECOND
 from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
 from quorate.simulation.faults.lans import NicDown
+from tests.campaigns.addresses.cluster import AddressCluster
+from tests.campaigns.addresses.plan import ADDRESS, DATABASE, NETWORK
+from tests.campaigns.addresses.scenarios import SCENARIOS
 
 from .address_helpers import crm, formed, inject
 

@@ -6,8 +6,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.campaigns.addresses.cluster import AddressCluster
-from quorate.campaigns.addresses.plan import ADDRESS, NETWORK
 from quorate.core.addresses import announcements
 from quorate.core.addresses.address import VirtualAddress
 from quorate.core.addresses.reachability import NetworkWatch
@@ -18,6 +16,8 @@ from quorate.model.ids import SECOND
 from quorate.simulation.faults.lans import LanCut, NicRemoval
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.world import Violation
+from tests.campaigns.addresses.cluster import AddressCluster
+from tests.campaigns.addresses.plan import ADDRESS, NETWORK
 
 from .address_helpers import assert_undisturbed, crm, formed, inject
 from .regressions import assert_catches

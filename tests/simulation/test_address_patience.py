@@ -6,10 +6,10 @@ import statistics
 
 import pytest
 
-from quorate.campaigns.addresses.cluster import AddressCluster
-from quorate.campaigns.addresses.scenarios import SCENARIOS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.options import TOKEN_MS_VIRTUAL_IP
+from tests.campaigns.addresses.cluster import AddressCluster
+from tests.campaigns.addresses.scenarios import SCENARIOS
 from tests.simulation.address_helpers import formed, inject
 
 # These are spread evenly over the 250 ms between heartbeats, and over the second between requests to a neighbour.

@@ -7,11 +7,15 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.addresses.campaign import run_seed
-from quorate.campaigns.addresses.checkers import AddressChecker
-from quorate.campaigns.addresses.cluster import AddressCluster
-from quorate.campaigns.addresses.mutants import BUGS
-from quorate.campaigns.addresses.plan import (
+from quorate.model.ids import SECOND
+from quorate.simulation.addresses.lan import Proxy
+from quorate.simulation.faults.lans import NicDown, NicRemoval
+from quorate.simulation.world import Violation
+from tests.campaigns.addresses.campaign import run_seed
+from tests.campaigns.addresses.checkers import AddressChecker
+from tests.campaigns.addresses.cluster import AddressCluster
+from tests.campaigns.addresses.mutants import BUGS
+from tests.campaigns.addresses.plan import (
     ADDRESS,
     DATABASE,
     DEFENCES,
@@ -21,11 +25,7 @@ from quorate.campaigns.addresses.plan import (
     SERVER,
     AddressClusterPlan,
 )
-from quorate.campaigns.addresses.scenarios import SCENARIOS
-from quorate.model.ids import SECOND
-from quorate.simulation.addresses.lan import Proxy
-from quorate.simulation.faults.lans import NicDown, NicRemoval
-from quorate.simulation.world import Violation
+from tests.campaigns.addresses.scenarios import SCENARIOS
 
 from . import regressions
 from .address_helpers import assert_undisturbed, crm, formed, inject
@@ -324,7 +324,7 @@ def test_random_faults_break_no_rule(faults):
 
 
 def test_a_new_manager_beside_a_hung_engine_has_time_to_give_up_its_copy():
-    mutant = mock.patch("quorate.campaigns.addresses.checkers.FIRST_VIEW_NS", 0)
+    mutant = mock.patch("tests.campaigns.addresses.checkers.FIRST_VIEW_NS", 0)
     assert_catches(mutant, lambda: run_seed(238562704).violation, "two-holders")
 
 

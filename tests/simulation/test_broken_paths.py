@@ -5,7 +5,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.campaigns.group.paths import run_broken_path
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.messaging.forwarding import Forwarder
 from quorate.model.engine import group
@@ -16,6 +15,7 @@ from quorate.simulation.engines import heartbeat
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World
 from tests.build import cib_xml, device
+from tests.campaigns.group.paths import run_broken_path
 from tests.simulation.fence_races import LONG_TOKEN_MS
 from tests.simulation.patient_cluster import SERVICE, PatientCluster
 from tests.simulation.regressions import assert_catches

@@ -5,8 +5,8 @@ from __future__ import annotations
 from quorate.analysis.proof.proof import prove
 from quorate.analysis.proof.verdicts import FaultOutcome
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.campaign import find_catching_seed, run_seed
-from quorate.campaigns.daily.mutants import BUGS
+from tests.campaigns.daily.campaign import find_catching_seed, run_seed
+from tests.campaigns.daily.mutants import BUGS
 
 from .proved import cib, device, service, settings
 

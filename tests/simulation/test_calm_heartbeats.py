@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.group.calm import SETTLE_SECONDS, calm_nodes, make_calm_cluster, run_calm
-from quorate.campaigns.group.cluster import GroupCluster, engine_configuration
 from quorate.core.membership.configuration import NODES_MAX
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.promises.choice import RENEWAL_FRESH_MS_MIN
 from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from tests.campaigns.group.calm import SETTLE_SECONDS, calm_nodes, make_calm_cluster, run_calm
+from tests.campaigns.group.cluster import GroupCluster, engine_configuration
 
 YEAR_SECONDS = 365.25 * 24 * 3600
 LAN = ("lan",)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from quorate.campaigns.life.cluster import AdministeredCluster
-from quorate.campaigns.life.run import LOCK_ARBITER
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
 from quorate.simulation import idle
 from quorate.simulation.world import World
+from tests.campaigns.life.cluster import AdministeredCluster
+from tests.campaigns.life.run import LOCK_ARBITER
 
 
 def test_the_change_waits_for_the_answer_of_the_arbiter() -> None:

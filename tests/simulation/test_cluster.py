@@ -1,27 +1,27 @@
 """Simulate whole clusters: seeds have no violation, mutants are caught, and a seed always gives the same trace.
 
-`quorate simulate` runs the long campaigns. They are described in docs/dev/simulation.md.
+`python -m tests.campaigns` runs the long campaigns. They are described in docs/dev/simulation.md.
 """
 
 from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_plan, run_seed
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.mutants import MUTANTS
-from quorate.campaigns.random_faults.plan import SeedPlan
-from quorate.campaigns.random_faults.scenarios import ALL_FAULTS
 from quorate.core import effects as fx
 from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, encode_signs
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import LINKS
+from tests.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_plan, run_seed
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.mutants import MUTANTS
+from tests.campaigns.random_faults.plan import SeedPlan
+from tests.campaigns.random_faults.scenarios import ALL_FAULTS
 
 from . import hash_seeds
 
 SEEDS = range(1, 4)
-# These mutants show within a few seeds. `quorate simulate --mutants` runs all of them.
+# These mutants show within a few seeds. `python -m tests.campaigns --mutants` runs all of them.
 QUICK = (
     "failed-fencing-counts",
     "quorum-off-by-one",
@@ -166,7 +166,7 @@ def test_a_supervisor_gives_up_on_a_manager_that_keeps_failing_unless_it_is_alon
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed():
     program = (
-        "from quorate.campaigns.random_faults.campaign import run_seed; "
+        "from tests.campaigns.random_faults.campaign import run_seed; "
         "o = run_seed(2); print(o.digest, o.steps, o.violation)"
     )
     answers = hash_seeds.outputs(program)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.random_faults.campaign import plan_for
-from quorate.campaigns.random_faults.cluster import PlannedCluster
 from quorate.core.manager.votequorum_wait import VotequorumWait
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from tests.campaigns.random_faults.campaign import plan_for
+from tests.campaigns.random_faults.cluster import PlannedCluster
 
 CONFIRM = "stonith_admin --confirm n2"
 

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from quorate.campaigns.group.run import GroupSeedResult, run_group_seed
 from quorate.core.corosync import machine, messages
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.core.corosync.send_queue import SendQueue
 from quorate.model.ids import NO_VIEW, ViewId
 from quorate.simulation.engines.corosync import SimulatedCorosync
+from tests.campaigns.group.run import GroupSeedResult, run_group_seed
 
 from . import hash_seeds
 from .corosync_group import CorosyncCluster
@@ -35,7 +35,7 @@ def test_invariants_hold(seed: int, nodes: int) -> None:
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     program = (
-        "from quorate.campaigns.group.run import run_group_seed; from tests.simulation.corosync_group import CorosyncCluster; "
+        "from tests.campaigns.group.run import run_group_seed; from tests.simulation.corosync_group import CorosyncCluster; "
         "r = run_group_seed(5, 5, make_cluster=CorosyncCluster); print(r.digest, r.steps, r.view_count)"
     )
     assert len(hash_seeds.outputs(program)) == 1

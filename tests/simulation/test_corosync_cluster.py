@@ -8,12 +8,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.campaigns.random_faults.campaign import engine_for, plan_for, run_seed
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS
 from quorate.core.corosync import interface
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.simulation.engines.corosync_node import CorosyncEngines, CorosyncSimulatedNode
+from tests.campaigns.random_faults.campaign import engine_for, plan_for, run_seed
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS
 
 from . import hash_seeds
 
@@ -43,7 +43,7 @@ def test_a_campaign_runs_on_both_engines() -> None:
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     program = (
-        "from quorate.campaigns.random_faults.campaign import run_seed; o = run_seed(6, engine='corosync'); "
+        "from tests.campaigns.random_faults.campaign import run_seed; o = run_seed(6, engine='corosync'); "
         "print(o.digest, o.steps, o.violation)"
     )
     answers = hash_seeds.outputs(program)

@@ -1,4 +1,4 @@
-"""The campaign `quorate simulate --crossed`: its draws, its report, its rule about resets, and its mutants."""
+"""The campaign `python -m tests.campaigns --crossed`: its draws, its report, its rule about resets, and its mutants."""
 
 import contextlib
 from unittest.mock import patch
@@ -6,15 +6,15 @@ from unittest.mock import patch
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.crossed.campaign import main, run_seed
-from quorate.campaigns.crossed.commands import enable_fencing
-from quorate.campaigns.crossed.coverage import PairCoverage
-from quorate.campaigns.crossed.faults import FAULTS
-from quorate.campaigns.crossed.mutants import BUGS
-from quorate.campaigns.crossed.plan import DIMENSIONS, NO_FAULT, VALUES, draw_plan
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.surroundings import RemoteNodeCut
 from quorate.simulation.world import Violation
+from tests.campaigns.crossed.campaign import main, run_seed
+from tests.campaigns.crossed.commands import enable_fencing
+from tests.campaigns.crossed.coverage import PairCoverage
+from tests.campaigns.crossed.faults import FAULTS
+from tests.campaigns.crossed.mutants import BUGS
+from tests.campaigns.crossed.plan import DIMENSIONS, NO_FAULT, VALUES, draw_plan
 from tests.simulation import hash_seeds
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches, without_forwarding
@@ -124,7 +124,7 @@ def test_a_short_cut_of_a_remote_node_loses_no_request():
 def test_a_seed_gives_the_same_run_under_any_hash_seed():
     program = (
         "from quorate.analysis.shell import run_crm\n"
-        "from quorate.campaigns.crossed.campaign import run_seed\n"
+        "from tests.campaigns.crossed.campaign import run_seed\n"
         "print([run_seed(seed, run_crm).digest for seed in range(8)])"
     )
     assert len(hash_seeds.outputs(program)) == 1
@@ -133,5 +133,5 @@ def test_a_seed_gives_the_same_run_under_any_hash_seed():
 @without_forwarding
 def test_a_guest_may_restart_after_its_source_has_lost_quorum_and_given_up_the_migration(monkeypatch):
     monkeypatch.setattr("quorate.core.replication.establish.probe_after_split", lambda *_: None)  # as beside 0.4.0
-    mutant = patch("quorate.campaigns.service_rules.causes._CauseSearch._is_abandoned_arrival", return_value=False)
+    mutant = patch("tests.campaigns.service_rules.causes._CauseSearch._is_abandoned_arrival", return_value=False)
     assert_catches(mutant, lambda: run_seed(6018, run_crm).violation, "stopped-in-vain")

@@ -14,16 +14,6 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily import configuration
-from quorate.campaigns.daily.campaign import find_catching_seed, run_day
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
-from quorate.campaigns.daily.fencing_scenarios import UNKNOWN_STATE_TIMEOUT_S
-from quorate.campaigns.daily.late_scenarios import FAILING_OPERATIONS
-from quorate.campaigns.daily.mutants import BUGS
-from quorate.campaigns.daily.run import SimulatedDay
-from quorate.campaigns.daily.scenarios import heal_network, isolate_node
-from quorate.campaigns.runner import bug_applied
 from quorate.core.scheduler.revisions import doubts
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
@@ -31,6 +21,16 @@ from quorate.simulation import idle
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.faults.nodes import ActionsFail
 from quorate.simulation.world import World
+from tests.campaigns.daily import configuration
+from tests.campaigns.daily.campaign import find_catching_seed, run_day
+from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from tests.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
+from tests.campaigns.daily.fencing_scenarios import UNKNOWN_STATE_TIMEOUT_S
+from tests.campaigns.daily.late_scenarios import FAILING_OPERATIONS
+from tests.campaigns.daily.mutants import BUGS
+from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.daily.scenarios import heal_network, isolate_node
+from tests.campaigns.runner import bug_applied
 
 from . import regressions
 from .regressions import assert_catches, without_shipped_settings
@@ -44,8 +44,8 @@ QUICK_BUGS = (
 )
 ONE_DAY = """
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.campaign import run_day
-from quorate.campaigns.daily.run import SimulatedDay
+from tests.campaigns.daily.campaign import run_day
+from tests.campaigns.daily.run import SimulatedDay
 print([(seed, outcome.digest, outcome.event_count) for seed in (3, 8, 117) for outcome in [run_day(SimulatedDay(seed, run_crm))]])
 """
 
@@ -196,7 +196,7 @@ def test_a_stray_instance_is_ended_even_if_the_fencing_costs_quorum() -> None:
 @pytest.mark.parametrize("name", QUICK_BUGS)
 @without_shipped_settings
 def test_a_planted_bug_is_caught(name: str) -> None:
-    """`quorate simulate --daily --mutants` runs all mutants."""
+    """`python -m tests.campaigns --daily --mutants` runs all mutants."""
     assert find_catching_seed(BUGS[name], range(1, 11), run_crm, jobs=1) is not None
 
 

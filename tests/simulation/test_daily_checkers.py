@@ -10,8 +10,14 @@ import pytest
 from lxml import etree
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.checkers import FreezePolicyChecker
-from quorate.campaigns.daily.configuration import (
+from quorate.core import effects as fx
+from quorate.model.ids import SECOND
+from quorate.simulation import idle
+from quorate.simulation.expected import recovers_quickly
+from quorate.simulation.ground_truth import RunningAction, RunningService
+from quorate.simulation.world import Violation
+from tests.campaigns.daily.checkers import FreezePolicyChecker
+from tests.campaigns.daily.configuration import (
     ConfigurationPiece,
     blocking,
     database,
@@ -20,15 +26,9 @@ from quorate.campaigns.daily.configuration import (
     plain,
     slow,
 )
-from quorate.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
-from quorate.campaigns.daily.run import SimulatedDay
-from quorate.campaigns.daily.scenarios import isolate_node
-from quorate.core import effects as fx
-from quorate.model.ids import SECOND
-from quorate.simulation import idle
-from quorate.simulation.expected import recovers_quickly
-from quorate.simulation.ground_truth import RunningAction, RunningService
-from quorate.simulation.world import Violation
+from tests.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
+from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.daily.scenarios import isolate_node
 
 
 def formed(*pieces: ConfigurationPiece, options: dict[str, str] | None = None) -> SimulatedDay:

@@ -7,24 +7,24 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_plan
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.mutants import MUTANTS
-from quorate.campaigns.random_faults.pairs import FaultScript, generate_scripts, run_script
-from quorate.campaigns.random_faults.plan import (
-    RECIPES,
-    DefenceRecipe,
-    SeedPlan,
-    single_service_configuration,
-)
-from quorate.campaigns.random_faults.scenarios import ARBITER_FAULTS
-from quorate.campaigns.random_faults.who_serves import format_cell
 from quorate.core import effects as fx
 from quorate.core.arbitration.arbiter_state import ArbiterState
 from quorate.core.arbitration.partition import Partition
 from quorate.core.arbitration.requests import RequestSender
 from quorate.core.quorum.last_man import voters_text
 from quorate.model.ids import SECOND
+from tests.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_plan
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.mutants import MUTANTS
+from tests.campaigns.random_faults.pairs import FaultScript, generate_scripts, run_script
+from tests.campaigns.random_faults.plan import (
+    RECIPES,
+    DefenceRecipe,
+    SeedPlan,
+    single_service_configuration,
+)
+from tests.campaigns.random_faults.scenarios import ARBITER_FAULTS
+from tests.campaigns.random_faults.who_serves import format_cell
 
 from .schedules import Schedule
 

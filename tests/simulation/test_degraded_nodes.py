@@ -8,8 +8,6 @@ import msgspec
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.disks.campaign import run_seed
-from quorate.campaigns.disks.mutants import BUGS
 from quorate.core import events as ev
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication.replica import Replica
@@ -18,6 +16,8 @@ from quorate.model.ids import SECOND
 from quorate.model.options.cluster import ACCEPTED
 from quorate.simulation.faults.nodes import DiskFull, DiskStall
 from quorate.simulation.faults.surroundings import ArbiterDown
+from tests.campaigns.disks.campaign import run_seed
+from tests.campaigns.disks.mutants import BUGS
 
 from .crossed_cluster import form_cluster
 from .outages import WATCHDOG, Outage

@@ -5,7 +5,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core.arbitration import requests
 from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.events import FromEngine
@@ -19,6 +18,7 @@ from quorate.simulation.faults.lans import NicDown
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import World
 from tests.build import cib_xml
+from tests.campaigns.daily.configuration import format_primitive
 from tests.simulation.race_sites.cabling import CABLINGS
 from tests.simulation.regressions import assert_catches
 

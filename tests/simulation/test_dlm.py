@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.campaign import run_seed
-from quorate.campaigns.daily.mutants import BUGS
+from tests.campaigns.daily.campaign import run_seed
+from tests.campaigns.daily.mutants import BUGS
 
 
 @pytest.mark.parametrize(

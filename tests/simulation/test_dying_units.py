@@ -10,7 +10,6 @@ import msgspec
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_operation, format_primitive
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import build_console_status
 from quorate.core import events as ev
@@ -27,6 +26,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import Violation, World
 from quorate.tools.invocation import Invocation
 from quorate.tools.monitor.text import format_simple_status
+from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_operation, format_primitive
 
 WATCH_NS = 2 * SECOND
 NODES = ("n1", "n2", "n3")

@@ -7,14 +7,14 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily import configuration
-from quorate.campaigns.daily.run import SimulatedDay
-from quorate.campaigns.scheduler_mutants import without_rule
 from quorate.core import effects as fx
 from quorate.core.controller import machine
 from quorate.core.controller.transition import Transition
 from quorate.core.executor.machine import Executor
 from quorate.model.ids import SECOND
+from tests.campaigns.daily import configuration
+from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.scheduler_mutants import without_rule
 
 from .regressions import assert_catches
 

@@ -7,10 +7,6 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import TABLE_RECIPES, WATCHDOG_MS, SeedPlan, single_service_configuration
-from quorate.campaigns.random_faults.who_serves import SERVICE, SETTLE_TIME_S
-from quorate.campaigns.shipped import SHORT_TOKEN_MS
 from quorate.core import effects as fx
 from quorate.core.fencing.power_evidence import QUERY_KEY_PREFIX
 from quorate.core.lost_nodes.forecast import Forecast
@@ -24,6 +20,10 @@ from quorate.model.self_fencing.promises import AUTO
 from quorate.model.settings import Settings
 from quorate.model.settings.options import TOKEN_MS_DEFAULT
 from quorate.simulation.faults.nodes import PowerCut
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import TABLE_RECIPES, WATCHDOG_MS, SeedPlan, single_service_configuration
+from tests.campaigns.random_faults.who_serves import SERVICE, SETTLE_TIME_S
+from tests.campaigns.shipped import SHORT_TOKEN_MS
 from tests.unit.diagnosis.doctor.clusters import SETTINGS, WATCHDOG
 
 DEVICE_MS = 2_000

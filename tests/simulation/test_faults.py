@@ -8,10 +8,6 @@ import random
 
 import pytest
 
-from quorate.campaigns.daily.checkers import ExclusiveResourceChecker
-from quorate.campaigns.life.cluster import initial_cib, initial_settings
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import SeedPlan
 from quorate.model.ids import SECOND
 from quorate.simulation import faults, idle
 from quorate.simulation.cluster import SimulatedCluster
@@ -23,6 +19,10 @@ from quorate.simulation.faults import Fault, NodeFault
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.faults.table import FAULTS, Campaign, FaultRequirement
 from quorate.simulation.world import World
+from tests.campaigns.daily.checkers import ExclusiveResourceChecker
+from tests.campaigns.life.cluster import initial_cib, initial_settings
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import SeedPlan
 
 
 def test_every_fault_has_a_row() -> None:

@@ -7,8 +7,6 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import SeedPlan
 from quorate.core.fencing import execution
 from quorate.core.fencing.jobs import FenceJob
 from quorate.core.fencing.plan import RebootSplit
@@ -16,6 +14,8 @@ from quorate.core.lost_nodes import waits
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.cluster import FENCE_DEVICE_ID
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import SeedPlan
 from tests.simulation.regressions import assert_catches
 
 

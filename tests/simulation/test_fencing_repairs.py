@@ -8,7 +8,6 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.configuration import format_cib
 from quorate.core.fencing import execution, unfencing
 from quorate.core.manager.clients import fencing_repairs
 from quorate.core.manager.fork_adoption import ForkAdoption
@@ -18,6 +17,7 @@ from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.services import SimulatedResult
 from quorate.simulation.world import World
+from tests.campaigns.daily.configuration import format_cib
 from tests.unit.tools.served_cluster import ask, crm, format_settings, start_cluster, status, wait
 
 from .regressions import assert_catches

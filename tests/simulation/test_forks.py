@@ -1,8 +1,8 @@
 """A configuration that loses a merge against forced changes is saved as a fork."""
 
-from quorate.campaigns.random_faults.campaign import run_seed
 from quorate.core.replication import saving
 from quorate.model.state.history import with_change
+from tests.campaigns.random_faults.campaign import run_seed
 
 SEED = 380106019  # A node misses two changes while its disk is full. It then forces two, and confirms its peer as off.
 

@@ -8,7 +8,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.core.fencing.former import anchors
 from quorate.model import entries
 from quorate.model.fencing.configuration import read_devices
@@ -17,6 +16,7 @@ from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World
+from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from tests.simulation.pair_race import NODES, boot_ids, measure_device, measured_pair, split, survivors
 from tests.unit.tools.served_cluster import crm, format_settings, wait
 

@@ -7,15 +7,15 @@ from collections.abc import Sized
 
 import pytest
 
-from quorate.campaigns.group.cluster import GroupCluster
-from quorate.campaigns.group.crossed import run_crossed_links
-from quorate.campaigns.group.mutants import MUTANTS, GroupMutant
-from quorate.campaigns.group.run import run_group_seed
-from quorate.campaigns.group.token import run_adaptive_token_seed
 from quorate.core.messaging.interface import PacketReceived, SendPacket
 from quorate.model.engine import group, wire
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.words.reports import format_report
+from tests.campaigns.group.cluster import GroupCluster
+from tests.campaigns.group.crossed import run_crossed_links
+from tests.campaigns.group.mutants import MUTANTS, GroupMutant
+from tests.campaigns.group.run import run_group_seed
+from tests.campaigns.group.token import run_adaptive_token_seed
 
 from . import hash_seeds, regressions
 from .group_helpers import diagnoses, listened, settle_ms, together
@@ -88,7 +88,9 @@ def test_a_mutant_is_caught(mutant: GroupMutant) -> None:
     first, nodes = SHOWN_BY[mutant.name]
     with mutant.patch():
         is_caught = any(mutant.run_seed(seed, nodes).violation for seed in range(first, first + 4))
-    found_by = f"`quorate simulate --mutant {mutant.name} --seeds 60` names a seed and a number of nodes for SHOWN_BY"
+    found_by = (
+        f"`python -m tests.campaigns --mutant {mutant.name} --seeds 60` names a seed and a number of nodes for SHOWN_BY"
+    )
     assert is_caught, (
         f"{mutant.name}: {mutant.description}: no checker bites. The group layer may have changed: {found_by}"
     )
@@ -113,7 +115,7 @@ def test_an_adaptive_token_loses_nobody_who_runs(seed: int) -> None:
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     program = (
-        "from quorate.campaigns.group.run import run_group_seed; "
+        "from tests.campaigns.group.run import run_group_seed; "
         "r = run_group_seed(5, 5); print(r.digest, r.steps, r.view_count)"
     )
     assert len(hash_seeds.outputs(program)) == 1

@@ -6,8 +6,8 @@ import os
 
 import pytest
 
-from quorate.campaigns.group.changes import ReconfigurableCluster, make_settings, run_settings_changes
 from quorate.model.ids import SECOND
+from tests.campaigns.group.changes import ReconfigurableCluster, make_settings, run_settings_changes
 
 SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "1"))
 

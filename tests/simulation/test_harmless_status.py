@@ -5,18 +5,18 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
-from quorate.campaigns.daily.configuration import (
-    ConfigurationPiece,
-    format_cib,
-    format_fence_device,
-    format_primitive,
-)
-from quorate.campaigns.daily.run import SimulatedDay
 from quorate.diagnosis.doctor import summarize_health
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.tools.monitor.headlines import top_lines
+from tests.campaigns.daily.configuration import (
+    ConfigurationPiece,
+    format_cib,
+    format_fence_device,
+    format_primitive,
+)
+from tests.campaigns.daily.run import SimulatedDay
 
 NODES = ("n1", "n2")
 FRONT = ConfigurationPiece(

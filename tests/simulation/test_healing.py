@@ -11,9 +11,6 @@ import msgspec
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
-from quorate.campaigns.addresses.cluster import POLL_NS, AddressCluster
-from quorate.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_primitive
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import requests
@@ -36,6 +33,9 @@ from quorate.simulation.faults.lans import LanCut, NicRemoval
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.observers import Observer
 from quorate.tools.monitor.headlines import top_lines
+from tests.campaigns.addresses.cluster import POLL_NS, AddressCluster
+from tests.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
+from tests.campaigns.daily.configuration import ConfigurationPiece, format_primitive
 from tests.simulation.address_helpers import crm
 from tests.simulation.regressions import assert_catches
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.campaigns.daily.mutants import BUGS
-from quorate.campaigns.daily.run import SimulatedDay
-from quorate.campaigns.runner import bug_applied
 from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.held_tickets import HELD_TICKETS_ATTRIBUTE
 from quorate.model.ids import SECOND
 from tests.build import cib
+from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from tests.campaigns.daily.mutants import BUGS
+from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.runner import bug_applied
 
 from .regressions import assert_catches
 

@@ -8,7 +8,6 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from quorate.campaigns.random_faults import campaign
 from quorate.core import effects as fx
 from quorate.core.incidents import merging
 from quorate.core.incidents.configuration import LiveConfiguration
@@ -25,6 +24,7 @@ from quorate.model.incidents import Fact, FactKind, IncidentCause, select_incide
 from quorate.model.state.incidents import StoredRecord, decode_record
 from quorate.simulation.cluster import FenceDevice
 from quorate.tools.report.recordings import PlaceholderMasker
+from tests.campaigns.random_faults import campaign
 from tests.simulation.regressions import assert_catches
 
 from .incident_stories import NEAR_NS, Story, outline

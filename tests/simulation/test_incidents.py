@@ -12,13 +12,13 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.analysis.replay.terminal import format_date_time
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import SeedPlan, single_service_configuration
 from quorate.cli.main import quorate
 from quorate.core.events import ServiceStopHint
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.node import WALL_EPOCH
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import SeedPlan, single_service_configuration
 
 from .recorded_incidents import format_incident
 from .taped import Tapes

@@ -2,8 +2,8 @@
 
 from unittest import mock
 
-from quorate.campaigns.group.cluster import GroupCluster
 from quorate.core.messaging.rounds import ViewChangeProtocol
+from tests.campaigns.group.cluster import GroupCluster
 from tests.simulation.regressions import assert_catches
 
 

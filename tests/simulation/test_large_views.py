@@ -6,10 +6,10 @@ import functools
 
 import pytest
 
-from quorate.campaigns.group.cluster import GroupCluster, engine_configuration
 from quorate.core.membership.configuration import NODES_MAX
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, NodeId
+from tests.campaigns.group.cluster import GroupCluster, engine_configuration
 from tests.simulation.group_helpers import listened, together
 
 ANSWER_BYTES = 70  # This is the size of an acknowledgement of the log.

@@ -7,24 +7,24 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.campaigns.life import away_scenarios
-from quorate.campaigns.life.campaign import make_simulation, run_seed
-from quorate.campaigns.life.cluster import FILE_POLL_NS, AdministeredCluster, initial_settings, node_address
-from quorate.campaigns.life.mutants import BUGS
-from quorate.campaigns.life.run import LOCK_ARBITER, double_majority_partitions
-from quorate.campaigns.runner import bug_applied, find_first_failure
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import add_node, change_engine, remove_arbiter, rename_node, set_options
 from quorate.simulation import idle
 from quorate.simulation.world import World
+from tests.campaigns.life import away_scenarios
+from tests.campaigns.life.campaign import make_simulation, run_seed
+from tests.campaigns.life.cluster import FILE_POLL_NS, AdministeredCluster, initial_settings, node_address
+from tests.campaigns.life.mutants import BUGS
+from tests.campaigns.life.run import LOCK_ARBITER, double_majority_partitions
+from tests.campaigns.runner import bug_applied, find_first_failure
 
 from . import regressions
 from .hash_seeds import outputs
 from .regressions import assert_catches, without_shipped_settings
 
 TWO_LIVES = """
-from quorate.campaigns.life.campaign import run_seed
+from tests.campaigns.life.campaign import run_seed
 print([(seed, outcome.digest) for seed in (2, 5) for outcome in [run_seed(seed)]])
 """
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.daily.configuration import format_primitive
 from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.return_codes import OCF_ERROR
@@ -14,6 +13,7 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.services import SimulatedAgents, SimulatedResult
 from quorate.simulation.world import World
 from tests.build import cib_xml, settings
+from tests.campaigns.daily.configuration import format_primitive
 
 LOCK = '<primitive id="lock" class="ocf" provider="quorate" type="lock"/>'
 GROUP = f'<group id="web">{LOCK}{format_primitive("address", "Service")}{format_primitive("server", "Service")}</group>'

@@ -6,12 +6,12 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.crossed.campaign import run_seed
 from quorate.core.replication import apply, establish
 from quorate.model.cib import migrations
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.faults.surroundings import Partition
+from tests.campaigns.crossed.campaign import run_seed
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 

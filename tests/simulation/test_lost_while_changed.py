@@ -7,11 +7,11 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
 from quorate.simulation import idle
 from quorate.simulation.world import World
+from tests.campaigns.life.cluster import AdministeredCluster
 
 NODES = ("n1", "n2")
 

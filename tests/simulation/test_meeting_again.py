@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.pairs import plan_for_script
-from quorate.campaigns.random_faults.plan import single_service_configuration
 from quorate.model.ids import MILLISECOND, SECOND
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.pairs import plan_for_script
+from tests.campaigns.random_faults.plan import single_service_configuration
 
 SWITCH_MS = 9_000
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import (
+from quorate.core.quorum.conditions import Presence
+from quorate.model.ids import SECOND
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import (
     RECIPES,
     DefenceRecipe,
     SeedPlan,
     single_service_configuration,
 )
-from quorate.core.quorum.conditions import Presence
-from quorate.model.ids import SECOND
 
 
 @pytest.mark.parametrize(("value", "presence"), [("ture", Presence.LOST), ("False", Presence.PRESUMED_OFF)])

@@ -6,12 +6,12 @@ import os
 
 import pytest
 
-from quorate.campaigns.group.cluster import GroupCluster
-from quorate.campaigns.group.mtu import run_mtu
 from quorate.core.membership.path_mtu import SMALLER_SIZES
 from quorate.core.messaging.mtu_probes import _build_probe
 from quorate.model.engine import group, wire
 from quorate.model.ids import NodeId
+from tests.campaigns.group.cluster import GroupCluster
+from tests.campaigns.group.mtu import run_mtu
 
 from .group_helpers import diagnoses, listened, settle_ms, together
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.daily.checkers import ExclusiveResourceChecker
-from quorate.campaigns.life.cluster import initial_cib, initial_settings
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
@@ -19,6 +17,8 @@ from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World
+from tests.campaigns.daily.checkers import ExclusiveResourceChecker
+from tests.campaigns.life.cluster import initial_cib, initial_settings
 from tests.messages import has_message
 
 ALERT = (

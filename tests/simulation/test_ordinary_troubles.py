@@ -7,15 +7,15 @@ import json
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily import unexplained_outage
-from quorate.campaigns.daily.campaign import find_catching_seed, run_day
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.campaigns.daily.mutants import BUGS
-from quorate.campaigns.daily.run import SimulatedDay
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.engines.views import ViewModel
 from quorate.simulation.world import Violation
+from tests.campaigns.daily import unexplained_outage
+from tests.campaigns.daily.campaign import find_catching_seed, run_day
+from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from tests.campaigns.daily.mutants import BUGS
+from tests.campaigns.daily.run import SimulatedDay
 from tests.simulation.regressions import without_shipped_settings
 
 PLANTED = (

@@ -8,11 +8,6 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.campaigns.group.calm import calm_nodes
-from quorate.campaigns.group.cluster import GroupCluster, engine_configuration
-from quorate.campaigns.group.patience import MARGIN_MS, run_patience
-from quorate.campaigns.group.run import LONG_TOKEN_MS
-from quorate.campaigns.group.token import ViewChecker
 from quorate.core.membership import silence
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
@@ -22,6 +17,11 @@ from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import SerialLink
+from tests.campaigns.group.calm import calm_nodes
+from tests.campaigns.group.cluster import GroupCluster, engine_configuration
+from tests.campaigns.group.patience import MARGIN_MS, run_patience
+from tests.campaigns.group.run import LONG_TOKEN_MS
+from tests.campaigns.group.token import ViewChecker
 
 from .regressions import assert_catches
 

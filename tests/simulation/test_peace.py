@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.random_faults.campaign import _heal_and_converge
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import SeedPlan
-from quorate.campaigns.random_faults.scenarios import inject_fault
 from quorate.model.ids import SECOND
 from quorate.simulation.world import World
+from tests.campaigns.random_faults.campaign import _heal_and_converge
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import SeedPlan
+from tests.campaigns.random_faults.scenarios import inject_fault
 
 from .regressions import assert_catches, keep_fault_steps
 

@@ -6,10 +6,10 @@ import inspect
 
 import pytest
 
-from quorate.campaigns.daily.mutants import BUGS as DAILY
-from quorate.campaigns.life.mutants import BUGS as LIFE
-from quorate.campaigns.random_faults.mutants import MUTANTS
-from quorate.campaigns.storage.mutants import BUGS as STORAGE
+from tests.campaigns.daily.mutants import BUGS as DAILY
+from tests.campaigns.life.mutants import BUGS as LIFE
+from tests.campaigns.random_faults.mutants import MUTANTS
+from tests.campaigns.storage.mutants import BUGS as STORAGE
 
 ALL = {
     f"{part}:{name}": bug.make_patches

@@ -7,10 +7,10 @@ import sys
 
 import pytest
 
-from quorate.campaigns.random_faults import pairs
-from quorate.campaigns.random_faults.campaign import ProgressDisplay
-from quorate.campaigns.random_faults.command import main
 from quorate.model.ids import SECOND
+from tests.campaigns.random_faults import pairs
+from tests.campaigns.random_faults.campaign import ProgressDisplay
+from tests.campaigns.random_faults.command import main
 
 
 def test_a_log_gets_a_line_a_minute(capsys: pytest.CaptureFixture[str]) -> None:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.campaign import PLAYBOOK
-from quorate.campaigns.daily.run import SimulatedDay
-from quorate.campaigns.random_faults.campaign import plan_for, run_plan
-from quorate.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.daily.campaign import PLAYBOOK
+from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.random_faults.campaign import plan_for, run_plan
+from tests.campaigns.random_faults.cluster import PlannedCluster
 
 from .taped import Tapes
 

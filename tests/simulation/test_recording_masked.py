@@ -14,8 +14,6 @@ from lxml import etree
 
 from quorate.analysis.replay.player import SegmentPlayer
 from quorate.analysis.replay.sources import find_recordings
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import SeedPlan
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import moments
@@ -29,6 +27,8 @@ from quorate.model.state.recording import decode_recording
 from quorate.tools import pacemaker_commands
 from quorate.tools.report import collection
 from quorate.tools.report.recordings import PlaceholderMasker, masked_recordings
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import SeedPlan
 
 from .proved import settings
 from .taped import Tapes

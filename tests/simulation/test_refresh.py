@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.run import SimulatedDay
+from tests.campaigns.daily.run import SimulatedDay
 
 
 def test_a_dependent_of_a_promoted_database_keeps_running() -> None:

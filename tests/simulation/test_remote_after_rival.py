@@ -4,13 +4,13 @@ from unittest import mock
 
 import pytest
 
-from quorate.campaigns.crossed.faults import isolation
 from quorate.core.remotes import RemoteNode
 from quorate.core.replication import apply, establish
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.faults.nodes import KillManager, PowerCut
 from quorate.simulation.faults.surroundings import RemoteNodeCut
+from tests.campaigns.crossed.faults import isolation
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.configuration import (
+from quorate.core import events as ev
+from quorate.core.executor.bursts import FailureBursts
+from quorate.model.ids import SECOND
+from tests.campaigns.daily.configuration import (
     REMOTE_NODE_NAME,
     ConfigurationPiece,
     format_cib,
     format_primitive,
 )
-from quorate.campaigns.daily.run import SimulatedDay
-from quorate.core import events as ev
-from quorate.core.executor.bursts import FailureBursts
-from quorate.model.ids import SECOND
+from tests.campaigns.daily.run import SimulatedDay
 
 
 def find_owners_after_crashes(*pauses_s: int) -> list[str]:

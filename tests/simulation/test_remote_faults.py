@@ -6,9 +6,6 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.checkers import MonitorChecker
-from quorate.campaigns.daily.configuration import format_primitive
-from quorate.campaigns.scheduler_mutants import alter_result, without_rule
 from quorate.core.remotes import hosts
 from quorate.core.replication import apply
 from quorate.core.scheduler import pipeline
@@ -24,6 +21,9 @@ from quorate.model.settings.changes import remove_node
 from quorate.simulation.faults.nodes import KillManager, PowerCut
 from quorate.simulation.faults.surroundings import Partition, RemoteNodeCut
 from quorate.simulation.remotes import SimulatedRemote
+from tests.campaigns.daily.checkers import MonitorChecker
+from tests.campaigns.daily.configuration import format_primitive
+from tests.campaigns.scheduler_mutants import alter_result, without_rule
 from tests.simulation.regressions import assert_catches
 from tests.simulation.remote_cluster import form_guest, form_remote
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.life.cluster import AdministeredCluster
-from quorate.campaigns.life.run import LOCK_ARBITER
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
 from quorate.simulation.world import World
+from tests.campaigns.life.cluster import AdministeredCluster
+from tests.campaigns.life.run import LOCK_ARBITER
 
 
 @pytest.mark.parametrize("alone_ms", [0, 1_300, 1_600, 4_000])

@@ -19,8 +19,6 @@ from click.testing import CliRunner
 from quorate.analysis.replay.player import SegmentPlayer
 from quorate.analysis.replay.sources import find_recordings
 from quorate.analysis.replay.terminal import format_date_time, print_lines
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import SeedPlan
 from quorate.cli import replay
 from quorate.core.recording import moments
 from quorate.model.ids import SECOND
@@ -28,6 +26,8 @@ from quorate.model.state.recording import FrameEncoder, decode_recording
 from quorate.simulation.node import WALL_EPOCH
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.pacemaker_commands.crm_report import write_archive
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import SeedPlan
 from tests.messages import has_message
 from tests.runner import RUNNER
 

@@ -5,20 +5,20 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily import configuration
-from quorate.campaigns.daily.configuration import (
+from quorate.model.ids import SECOND
+from quorate.simulation.faults.surroundings import Partition
+from tests.campaigns.daily import configuration
+from tests.campaigns.daily.configuration import (
     ConfigurationPiece,
     format_cib,
     format_nvset,
     format_operation,
     format_primitive,
 )
-from quorate.campaigns.daily.run import SimulatedDay
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.pairs import plan_for_script
-from quorate.campaigns.random_faults.plan import single_service_configuration
-from quorate.model.ids import SECOND
-from quorate.simulation.faults.surroundings import Partition
+from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.pairs import plan_for_script
+from tests.campaigns.random_faults.plan import single_service_configuration
 
 NODES = ("n1", "n2", "n3")
 

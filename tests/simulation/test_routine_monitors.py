@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from unittest import mock
 
-from quorate.campaigns.random_faults import self_fencing
-from quorate.campaigns.random_faults.campaign import run_seed
 from quorate.core.manager import machine
 from quorate.core.manager.routine import is_routine_step
+from tests.campaigns.random_faults import self_fencing
+from tests.campaigns.random_faults.campaign import run_seed
 
 SEEDS = range(1, 5)
 

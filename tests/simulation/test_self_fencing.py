@@ -1,16 +1,16 @@
-"""The runs of `quorate simulate --self-fencing`, and the mutants of the self-fencing promises."""
+"""The runs of `python -m tests.campaigns --self-fencing`, and the mutants of the self-fencing promises."""
 
 from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.random_faults import self_fencing
-from quorate.campaigns.random_faults.campaign import find_failing_seed, run_seed
-from quorate.campaigns.random_faults.command import main
-from quorate.campaigns.random_faults.mutants import MUTANTS
-from quorate.campaigns.random_faults.plan import SELF_FENCING_RECIPES
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import MachinePause, PowerCut, WatchdogMissing
+from tests.campaigns.random_faults import self_fencing
+from tests.campaigns.random_faults.campaign import find_failing_seed, run_seed
+from tests.campaigns.random_faults.command import main
+from tests.campaigns.random_faults.mutants import MUTANTS
+from tests.campaigns.random_faults.plan import SELF_FENCING_RECIPES
 
 from . import regressions
 from .crossed_cluster import form_cluster
@@ -131,7 +131,7 @@ def test_the_printed_command_repeats_a_violation(capsys: pytest.CaptureFixture[s
     assert main(["--mutant", "no-promise-no-wait", "--replay", str(outcome.seed)]) == 1
     printed = capsys.readouterr().out
     assert outcome.violation in printed
-    assert main(printed.splitlines()[-1].removeprefix("replay: quorate simulate ").split()) == 1
+    assert main(printed.splitlines()[-1].removeprefix("replay: python -m tests.campaigns ").split()) == 1
     assert capsys.readouterr().out == printed
 
 

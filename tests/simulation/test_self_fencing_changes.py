@@ -3,10 +3,10 @@
 import msgspec
 import pytest
 
-from quorate.campaigns.random_faults.self_fencing import SERVICE
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import agreed_settings
 from quorate.simulation.faults.nodes import SlowStops
+from tests.campaigns.random_faults.self_fencing import SERVICE
 
 from .schedules import Schedule
 

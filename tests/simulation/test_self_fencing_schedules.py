@@ -10,13 +10,13 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.campaigns.random_faults.plan import arbiter_location_options
 from quorate.core.executor.activity import HeldResources
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.self_fencing.promises import CLEAN_STOP
 from quorate.model.settings.agreed import agreed_settings
 from quorate.simulation.faults.nodes import KillManager, MachinePause, PowerCut, SlowStops, StopProcess, WatchdogMissing
 from quorate.simulation.faults.surroundings import FenceDeviceTrouble
+from tests.campaigns.random_faults.plan import arbiter_location_options
 
 from .regressions import assert_catches
 from .schedules import SERVICE, Schedule

@@ -5,16 +5,16 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.campaign import main, run_seed
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_nvset, format_primitive
-from quorate.campaigns.daily.mutants import BUGS
-from quorate.campaigns.daily.run import SimulatedDay
-from quorate.campaigns.service_rules import ServiceChecker
 from quorate.core import effects as fx
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
 from quorate.simulation import idle
 from quorate.simulation.world import Violation
+from tests.campaigns.daily.campaign import main, run_seed
+from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_nvset, format_primitive
+from tests.campaigns.daily.mutants import BUGS
+from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.service_rules import ServiceChecker
 from tests.simulation.regressions import without_shipped_settings
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.group.cluster import GroupCluster
-from quorate.campaigns.group.run import run_group_seed
 from quorate.core.membership.configuration import LinkConfiguration
 from quorate.model.engine import wire
 from quorate.model.ids import NodeId
+from tests.campaigns.group.cluster import GroupCluster
+from tests.campaigns.group.run import run_group_seed
 
 
 def shared_cluster(name: str, nodes: int, *, token_ms: int, links: tuple[str, ...]) -> GroupCluster:

@@ -6,21 +6,21 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.addresses import campaign as addresses
-from quorate.campaigns.addresses.plan import DATABASE
-from quorate.campaigns.crossed import campaign as crossed
-from quorate.campaigns.crossed.plan import draw_plan
-from quorate.campaigns.daily import campaign as daily
-from quorate.campaigns.disks import campaign as disks
-from quorate.campaigns.life import campaign as life
-from quorate.campaigns.random_faults import campaign as random_faults
-from quorate.campaigns.random_faults import pairs, self_fencing
-from quorate.campaigns.storage.run import ControllerPair
-from quorate.campaigns.store.run import StorePair
-from quorate.campaigns.watching import campaign as watching
 from quorate.model.ids import MILLISECOND
 from quorate.model.settings.options import TOKEN_MS_DEFAULT, TOKEN_MS_VIRTUAL_IP
 from quorate.simulation.cluster import SimulatedCluster
+from tests.campaigns.addresses import campaign as addresses
+from tests.campaigns.addresses.plan import DATABASE
+from tests.campaigns.crossed import campaign as crossed
+from tests.campaigns.crossed.plan import draw_plan
+from tests.campaigns.daily import campaign as daily
+from tests.campaigns.disks import campaign as disks
+from tests.campaigns.life import campaign as life
+from tests.campaigns.random_faults import campaign as random_faults
+from tests.campaigns.random_faults import pairs, self_fencing
+from tests.campaigns.storage.run import ControllerPair
+from tests.campaigns.store.run import StorePair
+from tests.campaigns.watching import campaign as watching
 from tests.simulation.fence_races import simulate_split
 
 SEEDS = range(1, 201)

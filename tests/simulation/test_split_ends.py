@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.daily.configuration import (
-    format_primitive,
-)
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.world import World
 from tests.build import cib_xml, settings
+from tests.campaigns.daily.configuration import (
+    format_primitive,
+)
 
 UNFENCED = {"stonith-enabled": "false", "two-nodes-without-defence": "accepted"}
 SERVICE = format_primitive("web", "Service")

@@ -9,13 +9,6 @@ import msgspec
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.crossed import campaign as crossed
-from quorate.campaigns.life import campaign as life
-from quorate.campaigns.random_faults import self_fencing
-from quorate.campaigns.random_faults.campaign import run_seed
-from quorate.campaigns.random_faults.pairs import run_script
-from quorate.campaigns.stated_waits import StatedWaitChecker, checker
-from quorate.campaigns.stated_waits.causes import WaitCauses
 from quorate.core import effects as fx
 from quorate.core.controller.machine import Controller
 from quorate.core.fencing.execution import FenceExecution
@@ -26,6 +19,13 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.engines.corosync_node import CorosyncSimulatedNode
 from quorate.simulation.world import World
+from tests.campaigns.crossed import campaign as crossed
+from tests.campaigns.life import campaign as life
+from tests.campaigns.random_faults import self_fencing
+from tests.campaigns.random_faults.campaign import run_seed
+from tests.campaigns.random_faults.pairs import run_script
+from tests.campaigns.stated_waits import StatedWaitChecker, checker
+from tests.campaigns.stated_waits.causes import WaitCauses
 from tests.unit.tools.served_cluster import format_settings
 
 from . import outages, regressions

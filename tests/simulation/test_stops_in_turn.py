@@ -2,9 +2,9 @@
 
 from unittest import mock
 
-from quorate.campaigns.crossed import protections
 from quorate.core.arbitration import machine
 from quorate.model.ids import SECOND
+from tests.campaigns.crossed import protections
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 

@@ -2,9 +2,9 @@
 
 from unittest import mock
 
-from quorate.campaigns.crossed.faults import isolation
 from quorate.core.scheduler.steps import routes
 from quorate.model.ids import SECOND
+from tests.campaigns.crossed.faults import isolation
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 

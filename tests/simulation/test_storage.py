@@ -8,14 +8,14 @@ import sys
 
 import pytest
 
-from quorate.campaigns.runner import find_first_failure
-from quorate.campaigns.storage.campaign import main, run_seed
-from quorate.campaigns.storage.mutants import BUGS
-from quorate.campaigns.storage.scenarios import SCENARIOS
+from tests.campaigns.runner import find_first_failure
+from tests.campaigns.storage.campaign import main, run_seed
+from tests.campaigns.storage.mutants import BUGS
+from tests.campaigns.storage.scenarios import SCENARIOS
 from tests.simulation.regressions import without_shipped_settings
 
 ONE = """
-from quorate.campaigns.storage.campaign import run_seed
+from tests.campaigns.storage.campaign import run_seed
 print([run_seed(seed).digest for seed in (3, 8)])
 """
 

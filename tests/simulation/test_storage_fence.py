@@ -4,10 +4,6 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.configuration import format_cib
-from quorate.campaigns.daily.run import SimulatedDay
-from quorate.campaigns.daily.scenarios import isolate_node
-from quorate.campaigns.stated_waits import StatedWaitChecker
 from quorate.core.events import MetadataLoaded
 from quorate.core.fencing.metadata import MetadataLoads
 from quorate.core.replication import refuted
@@ -15,6 +11,10 @@ from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import SECOND
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.observers import Observer
+from tests.campaigns.daily.configuration import format_cib
+from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.daily.scenarios import isolate_node
+from tests.campaigns.stated_waits import StatedWaitChecker
 
 CLOSED = [("san", "off"), ("power", "off"), ("power", "on")]
 

@@ -9,18 +9,18 @@ from collections import defaultdict
 
 import pytest
 
-from quorate.campaigns.runner import find_first_failure
-from quorate.campaigns.store.campaign import main, run_seed
-from quorate.campaigns.store.mutants import BUGS
-from quorate.campaigns.store.scenarios import SCENARIOS
 from quorate.model.store.peer_messages import EntryProposal
 from quorate.store.core.effects import Effect
 from quorate.store.core.events import Event, MessageDelivered
 from quorate.store.core.machine import Store
+from tests.campaigns.runner import find_first_failure
+from tests.campaigns.store.campaign import main, run_seed
+from tests.campaigns.store.mutants import BUGS
+from tests.campaigns.store.scenarios import SCENARIOS
 from tests.simulation.regressions import without_shipped_settings
 
 ONE = """
-from quorate.campaigns.store.campaign import run_seed
+from tests.campaigns.store.campaign import run_seed
 print([run_seed(seed).digest for seed in (3, 8)])
 """
 

@@ -8,12 +8,12 @@ import msgspec
 import pytest
 
 from bench.mixed_commands import build_round
-from quorate.campaigns.watching import disturbances
-from quorate.campaigns.watching.plan import draw_plan
-from quorate.campaigns.watching.run import ServiceRun
 from quorate.core.executor import Executor
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from tests.campaigns.watching import disturbances
+from tests.campaigns.watching.plan import draw_plan
+from tests.campaigns.watching.run import ServiceRun
 from tests.containers import find_growing, measure_containers
 
 AGENT = 'class="ocf" provider="simulated" type="Service"'

@@ -7,14 +7,14 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.configuration import format_cib
-from quorate.campaigns.daily.run import SimulatedDay
-from quorate.campaigns.daily.scenarios import heal_network, isolate_node
 from quorate.core.manager.clients import ticket_commands
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import FenceDevice
 from quorate.simulation.expected import is_ticket_granted
 from quorate.simulation.faults.nodes import KillManager
+from tests.campaigns.daily.configuration import format_cib
+from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.daily.scenarios import heal_network, isolate_node
 from tests.messages import has_message
 
 from .outages import Outage

@@ -2,11 +2,11 @@
 
 import pytest
 
-from quorate.campaigns.daily.configuration import format_primitive
 from quorate.model.cib import status
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import ActionsFail
+from tests.campaigns.daily.configuration import format_primitive
 from tests.simulation.remote_cluster import form_remote
 
 

@@ -5,11 +5,11 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from quorate.campaigns.crossed.faults import isolation
 from quorate.core.scheduler import policy
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.faults.surroundings import FenceDeviceTrouble
+from tests.campaigns.crossed.faults import isolation
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 

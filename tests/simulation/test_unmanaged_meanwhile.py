@@ -8,10 +8,10 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.configuration import database, format_cib
-from quorate.campaigns.daily.run import SimulatedDay
 from quorate.core.scheduler.order import absent_providers
 from quorate.model.ids import SECOND
+from tests.campaigns.daily.configuration import database, format_cib
+from tests.campaigns.daily.run import SimulatedDay
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 

@@ -1,6 +1,6 @@
 """Test `quorate update` in the simulated cluster.
 
-For many more seeds, run `quorate simulate --daily --acts update-leader-dies,...`.
+For many more seeds, run `python -m tests.campaigns --daily --acts update-leader-dies,...`.
 """
 
 from __future__ import annotations
@@ -9,11 +9,11 @@ import pytest
 
 from quorate.analysis.incidents.summary import format_cause
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily import update_scenarios
-from quorate.campaigns.daily.campaign import PLAYBOOK, run_seed
-from quorate.campaigns.daily.mutants import BUGS
-from quorate.campaigns.daily.run import SimulatedDay
 from quorate.model.messages import protocol
+from tests.campaigns.daily import update_scenarios
+from tests.campaigns.daily.campaign import PLAYBOOK, run_seed
+from tests.campaigns.daily.mutants import BUGS
+from tests.campaigns.daily.run import SimulatedDay
 from tests.simulation.regressions import without_shipped_settings
 
 

@@ -8,12 +8,12 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.campaigns.group.cluster import EngineNode, GroupCluster, StubManager
-from quorate.campaigns.group.run import run_group_seed
 from quorate.core.messaging.interface import EngineReport, Started, StoreViewCounter, ViewCounterStored
 from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.core.messaging.view_counter import CounterReservation
 from quorate.model.ids import MILLISECOND, SECOND
+from tests.campaigns.group.cluster import EngineNode, GroupCluster, StubManager
+from tests.campaigns.group.run import run_group_seed
 
 from .regressions import assert_catches
 

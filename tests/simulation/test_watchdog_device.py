@@ -5,7 +5,6 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.campaigns.scheduler_mutants import without_rule
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.fencing import own_fencing
 from quorate.core.fencing.watchdog_fencing import SelfFenceWaits
@@ -18,6 +17,7 @@ from quorate.core.promises.times import derive_times
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND
 from quorate.simulation.ground_truth import RunningService
+from tests.campaigns.scheduler_mutants import without_rule
 from tests.simulation.regressions import assert_catches
 from tests.simulation.watchdog_cluster import LOCK, WatchdogCluster
 

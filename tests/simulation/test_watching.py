@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from quorate.campaigns.watching import disturbances
-from quorate.campaigns.watching.campaign import run_seed
-from quorate.campaigns.watching.mutants import BUGS
-from quorate.campaigns.watching.plan import SCENARIOS, SERVER, draw_plan
-from quorate.campaigns.watching.run import Damage, ServiceRun
 from quorate.model.ids import SECOND
 from quorate.simulation.world import Violation
+from tests.campaigns.watching import disturbances
+from tests.campaigns.watching.campaign import run_seed
+from tests.campaigns.watching.mutants import BUGS
+from tests.campaigns.watching.plan import SCENARIOS, SERVER, draw_plan
+from tests.campaigns.watching.run import Damage, ServiceRun
 from tests.simulation.regressions import without_shipped_settings
 
 CATCHING_SEEDS = {

@@ -1,69 +1,44 @@
-"""`quorate simulate`: runs one of the simulator's campaigns, selected by an option.
-
-A campaign runs many simulated clusters, each with its own seed, against one kind of random workload or faults.
-"""
+"""`quorate simulate`: runs simulated clusters with random faults, and prints what happened."""
 
 from __future__ import annotations
 
-import gc
+import zlib
+from collections import Counter
 
 import click
 
-ADDRESSES_OPTION = "--addresses"
-CROSSED_OPTION = "--crossed"  # every workload under every protection
-DAILY_OPTION = "--daily"  # everyday administration commands
-DISKS_OPTION = "--disks"  # slow, stalled and failing state disks
-LIFE_OPTION = "--life"  # changes over the lifetime of a cluster
-SERVICES_OPTION = "--services"
-STORAGE_OPTION = "--storage"
-STORE_OPTION = "--store"
+from quorate.model.ids import SECOND
+
+_TRACE_LINES = 60  # A violation is printed with the end of its trace.
 
 
-@click.command(
-    context_settings={"ignore_unknown_options": True, "allow_extra_args": True, "help_option_names": []},
-    add_help_option=False,
+@click.command()
+@click.option(
+    "--seeds", type=click.IntRange(min=1), default=20, metavar="N", help="Run this many clusters (default 20)."
 )
-@click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
-def simulate(arguments: tuple[str, ...]) -> None:
-    """Run simulated clusters with random faults, in virtual time. The same seed gives the same run."""
-    # This saves a tenth of the run time: a simulated cluster has many objects, and few of them are in reference cycles.
-    gc.set_threshold(50_000, 20, 50)
-    if DAILY_OPTION in arguments:
-        from quorate.analysis.shell import run_crm
-        from quorate.campaigns.daily import campaign as daily
-        from quorate.campaigns.daily.mutants import BUGS
+@click.option("--first", type=int, default=1, metavar="SEED", help="Begin with this seed (default 1).")
+def simulate(seeds: int, first: int) -> None:
+    """Run simulated clusters with random faults, in virtual time. The same seed gives the same run.
 
-        raise SystemExit(daily.main([argument for argument in arguments if argument != DAILY_OPTION], run_crm, BUGS))
-    if CROSSED_OPTION in arguments:
-        from quorate.analysis.shell import run_crm
-        from quorate.campaigns.crossed import campaign as crossed
+    No service may run twice, and all must run again when the faults have ended. Otherwise the exit code is 1. This
+    tests quorate itself; `quorate prove` tests your configuration.
+    """
+    from quorate.simulation.random_run import run_seed
 
-        raise SystemExit(crossed.main([argument for argument in arguments if argument != CROSSED_OPTION], run_crm))
-    if DISKS_OPTION in arguments:
-        from quorate.analysis.shell import run_crm
-        from quorate.campaigns.disks import campaign as disks
-
-        raise SystemExit(disks.main([argument for argument in arguments if argument != DISKS_OPTION], run_crm))
-    if LIFE_OPTION in arguments:
-        from quorate.campaigns.life import campaign as life
-
-        raise SystemExit(life.main([argument for argument in arguments if argument != LIFE_OPTION]))
-    if SERVICES_OPTION in arguments:
-        from quorate.campaigns.watching import campaign as services
-
-        raise SystemExit(services.main([argument for argument in arguments if argument != SERVICES_OPTION]))
-    if ADDRESSES_OPTION in arguments:
-        from quorate.campaigns.addresses import campaign as addresses
-
-        raise SystemExit(addresses.main([argument for argument in arguments if argument != ADDRESSES_OPTION]))
-    if STORAGE_OPTION in arguments:
-        from quorate.campaigns.storage import campaign as storage
-
-        raise SystemExit(storage.main([argument for argument in arguments if argument != STORAGE_OPTION]))
-    if STORE_OPTION in arguments:
-        from quorate.campaigns.store import campaign as store
-
-        raise SystemExit(store.main([argument for argument in arguments if argument != STORE_OPTION]))
-    from quorate.campaigns.random_faults import command
-
-    raise SystemExit(command.main(list(arguments)))
+    fault_counts: Counter[str] = Counter()
+    violation_count = virtual_ns = digest = 0
+    for seed in range(first, first + seeds):
+        outcome = run_seed(seed)
+        fault_counts += outcome.fault_counts
+        virtual_ns += outcome.virtual_ns
+        digest = zlib.crc32(b"%d" % outcome.digest, digest)
+        if outcome.violation:
+            violation_count += 1
+            for line in outcome.trace[-_TRACE_LINES:]:
+                click.echo(f"    {line}")
+            click.echo(f"seed {seed}: VIOLATION {outcome.violation}")
+            click.echo(f"replay: quorate simulate --seeds 1 --first {seed}")
+    hours = virtual_ns / SECOND / 3600
+    click.echo(f"{seeds} seeds: {violation_count} violations; {hours:.1f} h of virtual time, digest {digest:08x}")
+    click.echo("faults: " + ", ".join(f"{name} {count}" for name, count in sorted(fault_counts.items())))
+    raise SystemExit(1 if violation_count else 0)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.campaigns.group.cluster import GroupCluster
+from tests.campaigns.group.cluster import GroupCluster
 
 SCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))
 SHOWN = ("link-up", "link-down", "proposing", "VIEW", "GOT", "LOST", "paused", "diagnosis", "does-not")

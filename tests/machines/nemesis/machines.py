@@ -25,9 +25,11 @@ from quorate.lab.stacks.quorate import BIN
 from quorate.model import python
 from quorate.model.arbiters import Arbiter
 from quorate.model.files import authkey
+from tests import REPO_ROOT
 from tests.cluster import disk_cluster, lock_cluster, third_party
 from tests.cluster.third_party import PLACE, THIRD, Files
 
+from .inside import mutated
 from .recipes import Recipe
 
 INSIDE = Path(__file__).parent / "inside"
@@ -74,7 +76,11 @@ def plan_lab(recipe: Recipe, mutant: str = "") -> LabPlan:
     elif recipe.voter == "witness":
         _, node_files = third_party.witness_files()
         third_boot.append(python.module("quorate.cli.quorate_witness", "run"))
-    quorate = (f"{BIN}/python", "-EP", str(INSIDE / "mutated.py"), mutant) if mutant else (f"{BIN}/quorate",)
+    quorate = (
+        ("env", "-C", str(REPO_ROOT), f"{BIN}/python", "-Em", mutated.__name__, mutant)
+        if mutant
+        else (f"{BIN}/quorate",)
+    )
     boot: list[tuple[str, ...]] = [(*quorate, "run", "--config", SETTINGS)]
     if recipe.has_address:
         files["/etc/nginx/nginx.conf"] = (NGINX_CONF.replace("listen 80;", f"listen {ADDRESS_PORT};"), 0o644)

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.campaigns.random_faults.plan import TABLE_RECIPES as SIMULATED
-from quorate.campaigns.random_faults.plan import DefenceRecipe as Defence
+from tests.campaigns.random_faults.plan import TABLE_RECIPES as SIMULATED
+from tests.campaigns.random_faults.plan import DefenceRecipe as Defence
 from tests.machines import ROOT
 
 MANUAL = Path(ROOT, "docs", "dev/simulation.md")

@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 from lxml import etree
 
-from quorate.campaigns.plan_checker import Exemption, Rule, Unjudged, check_plan
 from quorate.core.scheduler import schedule
+from tests.campaigns.plan_checker import Exemption, Rule, Unjudged, check_plan
 from tests.property.drawn.comparison import compare
 from tests.property.drawn.differences import DIFFERENCES
 from tests.property.drawn.inputs import NOW, draw_input

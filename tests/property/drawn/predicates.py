@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.campaigns.plan_checker import Dependency, Role, read_configuration
-from quorate.campaigns.plan_checker.configuration import reachable_ids
 from quorate.core.scheduler.cluster import QuorumPolicy, Requires, Resource
 from quorate.core.scheduler.constraints.inheritance import as_dependent
 from quorate.core.scheduler.placement.following import is_pairwise
+from tests.campaigns.plan_checker import Dependency, Role, read_configuration
+from tests.campaigns.plan_checker.configuration import reachable_ids
 from tests.property.drawn.plans import ABSENT, Case, Deviation, Plan, Step, graph_of_pacemaker, plan_with_pacemaker
 
 _NOTIFICATIONS_WHILE_DOWN = ("post stopped", "post stonith", "pre start")

@@ -14,10 +14,10 @@ from typing import TypeVar
 from lxml import etree
 from msgspec.structs import replace
 
-from quorate.campaigns.plan_checker import check_plan, parse_graph
 from quorate.core.scheduler import schedule
 from quorate.model.graph import Graph
 from tests import REPO_ROOT
+from tests.campaigns.plan_checker import check_plan, parse_graph
 from tests.machines.previous_scheduler import COMMIT, plan_with_previous
 from tests.property.drawn.plans import PEER, run_pacemaker, without_live_marks
 from tests.property.grid.cluster import Scheduler

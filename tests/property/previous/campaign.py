@@ -14,7 +14,7 @@ from pathlib import Path
 
 from lxml import etree
 
-from quorate.campaigns.runner import run_seeds
+from tests.campaigns.runner import run_seeds
 from tests.conformance.scheduler_corpus import CORPUS
 from tests.machines.previous_scheduler import unpack_previous
 from tests.property.drawn.campaign import LINES_MAX, save_input

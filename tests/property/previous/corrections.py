@@ -13,7 +13,6 @@ from unittest.mock import patch
 from lxml import etree
 from msgspec.structs import replace
 
-from quorate.campaigns.plan_checker import Violation, check_plan, parse_graph
 from quorate.core.scheduler import policy, schedule, state
 from quorate.core.scheduler.cluster import Role
 from quorate.core.scheduler.order import collectives, fencing, in_flight, migrations, probe_waits
@@ -23,6 +22,7 @@ from quorate.core.scheduler.placement import base, choice, promotion
 from quorate.core.scheduler.revisions import retries
 from quorate.core.scheduler.steps import routes
 from quorate.core.scheduler.steps.terms import confirmation_task
+from tests.campaigns.plan_checker import Violation, check_plan, parse_graph
 from tests.machines.previous_scheduler import plan_with_previous
 from tests.property.drawn.plans import PacemakerCrashError, run_pacemaker, without_live_marks
 from tests.property.drawn.restatements import stop_above_cloned_groups

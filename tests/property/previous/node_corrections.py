@@ -6,13 +6,13 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
-from quorate.campaigns.plan_checker import read_configuration
 from quorate.core.scheduler.cluster import GROUP, Node, Resource, Role
 from quorate.core.scheduler.cluster.queries import primitives_below
 from quorate.core.scheduler.steps.connections import is_healthy
 from quorate.core.scheduler.steps.probes import is_refreshed
 from quorate.model.graph import Action, ActionKind
 from quorate.model.values import INFINITY
+from tests.campaigns.plan_checker import read_configuration
 from tests.property.previous.facts import Fact
 
 if TYPE_CHECKING:

@@ -13,10 +13,10 @@ from unittest.mock import Mock, patch
 
 from lxml import etree
 
-from quorate.campaigns.random_faults.pairs import generate_scripts, run_script
-from quorate.cli.simulate import simulate
 from quorate.core import scheduler
 from quorate.core.scheduler.pipeline import Schedule
+from tests.campaigns.__main__ import main as run_campaign
+from tests.campaigns.random_faults.pairs import generate_scripts, run_script
 from tests.conformance.scheduler_corpus import CORPUS, read_as_live, read_cases, read_time
 from tests.property.drawn.inputs import NOW, draw_input
 from tests.property.previous.variations import vary
@@ -69,10 +69,7 @@ def _record_inputs(run: Callable[[], object]) -> list[Input]:
 def _record_simulation(options: tuple[str, ...], seed: int) -> list[Input]:
     def run() -> None:
         with redirect_stdout(io.StringIO()) as output:
-            try:
-                simulate([*options, "--seeds", "1", "--first", str(seed), "--jobs", "1"])
-            except SystemExit as ending:
-                assert not ending.code, output.getvalue()
+            assert run_campaign([*options, "--seeds", "1", "--first", str(seed), "--jobs", "1"]) == 0, output.getvalue()
 
     return _record_inputs(run)
 

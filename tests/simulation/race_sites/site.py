@@ -7,7 +7,6 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.campaigns.daily.configuration import format_primitive
 from quorate.model.cib.machine_kinds import VIRTUAL
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import Settings
@@ -16,6 +15,7 @@ from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World
 from tests.build import cib_xml
+from tests.campaigns.daily.configuration import format_primitive
 from tests.simulation.pair_race import NODES, split
 from tests.unit.tools.served_cluster import format_settings
 

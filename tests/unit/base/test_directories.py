@@ -25,7 +25,6 @@ OTHERS = {  # these files create directories that are not the product's own
     "lab": "the disks of its nodes, in a directory of its own",
     "tools/pacemaker_commands/crm_shadow.py": "shadow configurations of who types: in the home, or where Pacemaker has root's",
     "cli/setup.py": "directories of the system",
-    "cli/man_pages.py": "the checkout",
     "tools/pacemaker_commands/crm_report.py": "the report, where its reader wants it",
     "tools/shell/interactive.py": "the home of who types",
     "tools/shell/levels/cib.py": "shadow configurations",

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.campaigns.random_faults import campaign
-from quorate.campaigns.random_faults.command import main
-from quorate.campaigns.random_faults.plan import SeedOutcome, SeedPlan
+from tests.campaigns.random_faults import campaign
+from tests.campaigns.random_faults.command import main
+from tests.campaigns.random_faults.plan import SeedOutcome, SeedPlan
 
 
 @pytest.mark.parametrize(
@@ -58,7 +58,7 @@ def test_a_campaign_over_named_defences_uses_them_and_says_how_to_replay(
     assert {plan.node_count for plan in plans} == {2}
     output = capsys.readouterr().out
     (line,) = {line for line in output.splitlines() if line.startswith("replay: ") and line.endswith("--replay 3")}
-    assert main(["--jobs", "1", *line.removeprefix("replay: quorate simulate ").split()]) == 1
+    assert main(["--jobs", "1", *line.removeprefix("replay: python -m tests.campaigns ").split()]) == 1
     assert Recorded.plans == [plans[2]]
 
 

@@ -6,10 +6,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from quorate.campaigns.daily import mutants as daily
-from quorate.campaigns.life import mutants as life
-from quorate.campaigns.random_faults.mutants import MUTANTS
-from quorate.campaigns.storage import mutants as storage
+from tests.campaigns.daily import mutants as daily
+from tests.campaigns.life import mutants as life
+from tests.campaigns.random_faults.mutants import MUTANTS
+from tests.campaigns.storage import mutants as storage
 
 BUGS = {
     f"{place} {name}": bug.make_patches

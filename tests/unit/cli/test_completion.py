@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli import completion_scripts, man_pages
+from generators import completion_scripts, man_pages
 from quorate.cli.main import quorate
 from tests.terminal import run_in_terminal
 from tests.unit.tools.fake_manager import FakeManager

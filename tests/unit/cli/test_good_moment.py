@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from quorate.campaigns.life.cluster import initial_settings
 from quorate.cli import reload_lock
 from quorate.cli.reload_lock import ReloadLock
 from quorate.host.places import Places
 from quorate.model.messages import protocol
+from tests.campaigns.life.cluster import initial_settings
 
 
 @pytest.mark.parametrize(("other", "has_come"), [("far", True), ("n2", False)])

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from generators.completion_scripts import describe_command
 from quorate.cli import confinement, history, key, lab, token
-from quorate.cli.completion_scripts import describe_command
 from quorate.cli.json_output import print_json
 from quorate.cli.main import quorate
 from quorate.model.engine.control import KeyStatus, PeerKeys
@@ -38,7 +38,7 @@ WITHOUT_JSON = {
     ),
     "prints one value, or a file in another format": "help, dot, remote-key, token create, console open, store backup",
     "runs until it is stopped": "run, remote, updater, fronts",
-    "tests quorate itself, and parses its own options": "simulate",
+    "tests quorate itself": "simulate",
     "only has subcommands": "quorate, console, token, node, link, arbiter, storage, store, disk, lab",
 }
 

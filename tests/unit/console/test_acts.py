@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 
 from quorate.base.local_time import local_now
-from quorate.campaigns.life.cluster import initial_settings
 from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.live import actions, visible_status
 from quorate.console.live.submitter import RequestSubmitter
@@ -25,6 +24,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.dates.zones import UTC, LocalTime
 from quorate.model.messages import protocol
+from tests.campaigns.life.cluster import initial_settings
 from tests.messages import has_message
 from tests.unit.core.manager.arbitration_inputs_helpers import PERSON
 

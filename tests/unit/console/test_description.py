@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.console.api.reference import is_allowed, openapi_json, updated_page
+from generators.console_api import is_allowed, openapi_json, updated_page
 from quorate.console.api.routes import ENDPOINTS
 from quorate.console.cluster import Principal, Scope
 from quorate.console.manager import LiveCluster

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from quorate.campaigns.life.cluster import initial_settings
 from quorate.console.cluster import Principal
 from quorate.console.live import workers
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Fault, Proof
+from tests.campaigns.life.cluster import initial_settings
 from tests.waiting import PATIENCE_SECONDS
 
 from .acts_helpers import post

@@ -9,17 +9,17 @@ from pathlib import Path
 
 import pytest
 
-from quorate.campaigns.addresses.mutants import BUGS as ADDRESS_BUGS
-from quorate.campaigns.crossed.mutants import BUGS as CROSSED_BUGS
-from quorate.campaigns.daily.mutants import BUGS
-from quorate.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
-from quorate.campaigns.life.mutants import BUGS as LIFE_BUGS
+from tests import REPO_ROOT
+from tests.campaigns.addresses.mutants import BUGS as ADDRESS_BUGS
+from tests.campaigns.crossed.mutants import BUGS as CROSSED_BUGS
+from tests.campaigns.daily.mutants import BUGS
+from tests.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
+from tests.campaigns.life.mutants import BUGS as LIFE_BUGS
 
 # Importing them registers their mutants.
-from quorate.campaigns.random_faults import mutants_arbitration, mutants_promises
-from quorate.campaigns.random_faults.mutants import MUTANTS
-from quorate.campaigns.watching.mutants import BUGS as SERVICES_BUGS
-from tests import REPO_ROOT
+from tests.campaigns.random_faults import mutants_arbitration, mutants_promises
+from tests.campaigns.random_faults.mutants import MUTANTS
+from tests.campaigns.watching.mutants import BUGS as SERVICES_BUGS
 
 PAGES = [f"docs/dev/{name}.md" for name in ("safety", "departures", "rules", "scenarios", "security", "extending")]
 PATH = re.compile(r"`((?:src|tests|docs|agents|demo|bench)/[\w./-]+)(?:::(\w+))?`")

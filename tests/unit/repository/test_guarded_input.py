@@ -16,7 +16,7 @@ from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src/quorate"
 # These read only what their own test machines write.
-LEFT_OUT = ("campaigns", "simulation", "lab", "cli/lab.py")
+LEFT_OUT = ("simulation", "lab", "cli/lab.py")
 RAW_DECODER = re.compile(
     r"\b(json\.loads?|(json|msgpack)\.decode)\b|from (json|msgspec\.(json|msgpack)) import|Decoder\(.*\)\.decode\b"
 )

@@ -13,7 +13,6 @@ from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src/quorate"
 MODULE_NAME = re.compile(r"(?<![\w./-])quorate(?:\.\w+)+")
-CAMPAIGNS = "quorate.campaigns"
 ALLOWED = {
     ("model/python.py", "quorate.command"): "the one function that starts the command",
     ("model/messages/peer_requests.py", "quorate.courier"): "the name of a process group, not of a module",
@@ -32,12 +31,12 @@ LAYERS = layer_numbers()
 
 
 def is_forbidden(package: str, name: str) -> bool:
-    """Return whether `package` must not name the module: a campaign, or another package that is not below it."""
+    """Return whether `package` must not name the module, because it is in another package that is not below it."""
     name = current_name(name) or name
     target = name.split(".")[1]
     if target == package or target not in LAYERS:
         return False
-    return LAYERS[target] <= LAYERS[package] or name.startswith(CAMPAIGNS)
+    return LAYERS[target] <= LAYERS[package]
 
 
 def forbidden_names(package: str, source: str) -> Iterator[str]:
@@ -64,7 +63,6 @@ def test_no_string_names_a_module_of_a_higher_layer() -> None:
 def test_the_search_finds_hidden_imports() -> None:
     for name in ("quorate.console.process", "quorate.tools.server", "quorate.command"):
         assert list(forbidden_names("host", f"import_module('{name}')")) == [name]
-    assert list(forbidden_names("analysis", f"import_module('{CAMPAIGNS}')")) == [CAMPAIGNS]
     assert (
         list(forbidden_names("host", "'See quorate.cli.main.'\nload('quorate.diagnosis.doctor', 'quorate.toml')")) == []
     )

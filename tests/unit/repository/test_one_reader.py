@@ -13,7 +13,7 @@ from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src/quorate"
 # The simulator and the lab judge the product independently, and the shell's language is a spelling of the XML.
-LEFT_OUT = ("campaigns/", "simulation/", "lab/", "tools/shell/language/")
+LEFT_OUT = ("simulation/", "lab/", "tools/shell/language/")
 SEARCH = re.compile(r"""(?:\.find|\.findall|\.iter\w*|xpath|XPath|\.tag [=!]= )\(?\s*f?"([^"]*)\"""")
 SEARCHED = re.compile(r"\b(nvpair|instance_attributes|meta_attributes|op)\b")
 OTHER_SUBJECT = re.compile(r"transient_attributes|cluster_property_set|crm_config|node_state|nodes/node")

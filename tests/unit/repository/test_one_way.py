@@ -20,7 +20,6 @@ LEFT_OUT = (
     "core",
     "model",
     "simulation",
-    "campaigns",
     "lab",
 )
 NAMES = re.compile(

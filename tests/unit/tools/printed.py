@@ -54,12 +54,7 @@ HERE = {
     "lab.py": {"name": "hold", "words": "list"},
     "advice.py": {"first": "net0 n1=10.0.0.9"},
 }
-PAGES = (
-    "options/__main__.py",
-    "reference/settings.py",
-    "reference/access.py",
-    "arbiters/reference.py",
-)  # these generate documentation
+PAGES = ("arbiters/reference.py",)  # these generate documentation
 SAMPLE = "n1"
 NUMBER = "1"
 _FIELD = re.compile(r"\{(\w*)\}")  # a `str.format` field
@@ -141,7 +136,7 @@ def printed() -> list[Printed]:
     return [
         Printed(f"{path.relative_to(SOURCE)}:{line}", command)
         for path in sorted(SOURCE.rglob("*.py"))
-        if {"campaigns", "simulation"}.isdisjoint(path.parts) and not str(path).endswith(PAGES)
+        if "simulation" not in path.parts and not str(path).endswith(PAGES)
         for line, text in strings(path)
         for command in commands_in(text)
     ]

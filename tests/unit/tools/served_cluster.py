@@ -12,12 +12,12 @@ import msgspec
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.base import frames
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
+from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 
 NODES = ("n1", "n2", "n3", "off", "lost")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from quorate.cli.commands_page import update_page
+from generators.commands_page import update_page
 from quorate.cli.main import SUBCOMMANDS
 from quorate.tools.invocation import COMPAT_COMMANDS
 from tests import REPO_ROOT

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 import pytest
 
-from quorate.cli import roff
-from quorate.cli.man_pages import help_table
+from generators import roff
+from generators.man_pages import help_table
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.tools import pacemaker_commands

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli import man_pages
+from generators import man_pages
 from quorate.cli.main import SUBCOMMANDS
 from quorate.model.arbiters import KIND_OPTIONS
 from quorate.model.settings import SETTINGS_KEYS

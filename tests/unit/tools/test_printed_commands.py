@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from quorate.cli.man_pages import help_table
+from generators.man_pages import help_table
 from quorate.cli.takeover import takeover
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import COMPAT_COMMANDS

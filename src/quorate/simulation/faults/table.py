@@ -1,4 +1,4 @@
-"""The table of all simulated faults: the name of each, the campaigns (kinds of runs of `quorate simulate`) that draw
+"""The table of all simulated faults: the name of each, the campaigns (kinds of runs of `python -m tests.campaigns`) that draw
 it, and what a cluster needs for it.
 
 An arbiter is an external tie-breaker.
@@ -17,8 +17,8 @@ class Campaign(enum.Flag):
     """The campaigns that draw a fault at random. Scenarios, `prove` and tests can inject any fault."""
 
     NONE = 0
-    RANDOM = enum.auto()  # quorate simulate
-    DAILY = enum.auto()  # quorate simulate --daily, whose clusters have neither Corosync nor an arbiter.
+    RANDOM = enum.auto()  # python -m tests.campaigns
+    DAILY = enum.auto()  # python -m tests.campaigns --daily, whose clusters have neither Corosync nor an arbiter.
 
 
 class FaultRequirement(enum.Enum):

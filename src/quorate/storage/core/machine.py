@@ -7,7 +7,7 @@ the volume itself. The owner also lends (re-exports) the volume to the other con
 finds the lender and logs in to it. Its export is then remote: it forwards requests to the owner. During a hold, an
 export queues requests.
 
-Invariants (`quorate simulate --storage` checks them against ground truth):
+Invariants (`python -m tests.campaigns --storage` checks them against ground truth):
 * Two exports are never local at once. Only a promoted one opens the volume, and the volume exists only on the owner of
   the disks. A demoted export never reopens the volume by itself: the RAID set below it is being stopped, and a stop
   that finds the set in use leads to fencing.

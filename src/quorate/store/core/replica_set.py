@@ -19,7 +19,7 @@ The rules are:
 
 A *hello* (`StoreHello`) is the message in which each node describes its disk when they reconnect.
 
-`quorate simulate --store` searches for a sequence of faults that loses an acknowledged change.
+`python -m tests.campaigns --store` searches for a sequence of faults that loses an acknowledged change.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Run the `quorate` command with a mutant: `mutated.py MUTANT ARGUMENT...`.
+"""Run the `quorate` command with a mutant: its arguments are MUTANT ARGUMENT....
 
 The manager is a fork of `quorate run`, so it inherits the patched functions and the product needs no hook. The engine,
 the disk process and the watchdog feeder are programs of their own, and run unchanged.
@@ -10,12 +10,12 @@ import contextlib
 import sys
 from unittest import mock
 
-from quorate.campaigns.random_faults import (
-    campaign as campaign,  # the import registers all mutants of a cluster
-)
-from quorate.campaigns.random_faults import mutants
 from quorate.cli import main as command
 from quorate.model.cib.overlap import OverlapDeclarations
+from tests.campaigns.random_faults import (
+    campaign as campaign,  # the import registers all mutants of a cluster
+)
+from tests.campaigns.random_faults import mutants
 
 HARMLESS_FREES_DATABASE = "harmless-frees-database"  # with one harmless service, all services count as harmless
 NAMES = (*mutants.MUTANTS, HARMLESS_FREES_DATABASE)

@@ -30,7 +30,6 @@ STARTS = re.compile(
 # A new file that starts programs must use `run`, or be listed here with the reason why it is not a check.
 NO_CHECKS = {
     "the way itself": ("base/checks/programs.py", "base/checks/sandbox_init.py"),
-    "runs the checkout's own fence agents to generate their man pages": ("cli/other_man_pages.py",),
     "runs agents, services and alerts for the cluster": (
         "host/agents/process.py",
         "host/alerts/launch.py",
@@ -47,8 +46,6 @@ NO_CHECKS = {
         "supervisor/handover.py",
         "supervisor/supervisor.py",
         "host/update/service.py",
-        "campaigns/runner.py",
-        "campaigns/random_faults/pairs.py",
         "tools/report/collection.py",
     ),
     "runs the command that its caller has typed, as the caller": (

@@ -6,8 +6,8 @@ from itertools import pairwise
 
 from lxml import etree
 
-from quorate.campaigns.plan_checker import Verdict, check_plan
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
+from tests.campaigns.plan_checker import Verdict, check_plan
 
 NOW = 1_700_000_000
 NODES = ("n1", "n2", "n3")

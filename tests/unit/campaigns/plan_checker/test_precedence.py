@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from quorate.campaigns.plan_checker.precedence import Precedence, peak_weight
+from tests.campaigns.plan_checker.precedence import Precedence, peak_weight
 
 IDS = range(6)
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.campaigns.plan_checker import (
+from quorate.model.cib.digests import operation_digest
+from tests.campaigns.plan_checker import (
     Exemption,
     Instance,
     Phase,
@@ -13,7 +14,6 @@ from quorate.campaigns.plan_checker import (
     Unjudged,
     check_settled,
 )
-from quorate.model.cib.digests import operation_digest
 
 from .building import NOW, broken, build_cib, clone, colocation, judge, location, order, pairs, primitive
 

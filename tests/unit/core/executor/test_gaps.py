@@ -7,8 +7,6 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
-from quorate.campaigns.daily.run import SimulatedDay
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
@@ -18,6 +16,8 @@ from quorate.model.cib.status import set_attribute
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.ids import SECOND
 from tests import REPO_ROOT
+from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from tests.campaigns.daily.run import SimulatedDay
 
 from .rig import NOTHING, ExecutorRig, request
 

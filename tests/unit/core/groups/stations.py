@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.campaigns.group.cluster import EngineNode, engine_configuration
 from quorate.core.groups import interface
 from quorate.core.groups.machine import GroupLayer
 from quorate.model.engine import applications, group
 from quorate.model.ids import NodeId
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
+from tests.campaigns.group.cluster import EngineNode, engine_configuration
 
 TOKEN_MS = 500
 

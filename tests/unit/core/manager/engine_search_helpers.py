@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
 from quorate.simulation.world import World
+from tests.campaigns.life.cluster import AdministeredCluster
 from tests.simulation.virtual_time import advance_until
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from quorate.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
-from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.model.arbiters import Arbiter
 from quorate.model.messages.settings import SettingsReply
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
 from quorate.simulation.world import World
+from tests.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
+from tests.campaigns.life.cluster import AdministeredCluster
 from tests.simulation.virtual_time import advance_until
 
 

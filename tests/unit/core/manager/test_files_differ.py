@@ -6,8 +6,6 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
-from quorate.campaigns.life.cluster import AdministeredCluster, initial_settings
 from quorate.core.manager import Manager
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import Electorate, QuorumFacts, compute_rights
@@ -16,6 +14,8 @@ from quorate.model.messages import protocol
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
 from quorate.simulation.world import World
+from tests.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
+from tests.campaigns.life.cluster import AdministeredCluster, initial_settings
 from tests.simulation.virtual_time import advance_until
 
 PAIR, THREE = (AgreedSettings.from_settings(initial_settings(names)) for names in (["n1", "n2"], ["n1", "n2", "n3"]))

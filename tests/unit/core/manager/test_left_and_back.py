@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.model.ids import SECOND
 from quorate.model.settings.changes import remove_node
 from quorate.simulation.world import World
+from tests.campaigns.life.cluster import AdministeredCluster
 from tests.simulation.virtual_time import advance_until
 
 from .settings_helpers import Life

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from quorate.campaigns.life.cluster import AdministeredCluster
 from quorate.core.manager.no_view import NO_VIEW_STOP_NS
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.simulation.world import World
+from tests.campaigns.life.cluster import AdministeredCluster
 
 
 def test_an_engine_that_exits_repeatedly_does_not_extend_the_deadline() -> None:

@@ -8,11 +8,11 @@ from typing import get_args
 
 import pytest
 
+from generators.access_page import update_page
 from quorate.core import events as ev
 from quorate.host.sockets import ipc
 from quorate.model.messages import protocol
 from quorate.model.messages.permissions import REQUEST_RIGHTS, RequestRights, Share, format_grants
-from quorate.tools.reference.access import update_page
 from tests import REPO_ROOT
 from tests.unit.host.sockets.ipc_helpers import House, inside
 

@@ -6,7 +6,6 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.campaigns.life.cluster import initial_settings
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
@@ -27,6 +26,7 @@ from quorate.model.sentences import say
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import change_link, remove_node
 from quorate.model.words import can_localize
+from tests.campaigns.life.cluster import initial_settings
 from tests.entries import make_request
 
 from .requests_helpers import OPTION, change

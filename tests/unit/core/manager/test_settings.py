@@ -8,7 +8,6 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.campaigns.life.cluster import initial_settings, node_address
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.steps import removed_nodes_in_ring_refusal
 from quorate.core.quorum import agreement
@@ -19,6 +18,7 @@ from quorate.model.settings.changes import add_node, remove_node, set_options
 from quorate.model.words import in_words
 from quorate.simulation import idle
 from quorate.simulation.observers import Observer
+from tests.campaigns.life.cluster import initial_settings, node_address
 from tests.messages import has_message
 from tests.simulation.virtual_time import advance_until
 

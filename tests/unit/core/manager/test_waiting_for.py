@@ -6,7 +6,6 @@ import re
 
 import pytest
 
-from quorate.campaigns.group.cluster import engine_configuration
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.lost_nodes.engine_restarts import HEARTBEAT_REFUSED_CODE
@@ -23,6 +22,7 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
+from tests.campaigns.group.cluster import engine_configuration
 from tests.entries import make_result
 from tests.messages import has_message
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from quorate.campaigns.group.cluster import engine_configuration
 from quorate.core.membership.links import CAUSE_UNRESPONSIVE, PROBATION_BEATS, FailureDetector
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from tests.campaigns.group.cluster import engine_configuration
 
 PEER = NodeId(2)
 BEAT = 100 * MILLISECOND

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from quorate.campaigns.group.cluster import engine_configuration
 from quorate.core.membership.links import FailureDetector, LinkChange
 from quorate.core.membership.steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, AdaptiveTimeout
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from tests.campaigns.group.cluster import engine_configuration
 
 PEER, OTHER = NodeId(2), NodeId(3)
 BEAT = 25 * MILLISECOND

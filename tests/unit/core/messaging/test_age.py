@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from quorate.campaigns.group.cluster import engine_configuration
 from quorate.core.membership.conclusion import conclude_round
 from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import wire
+from tests.campaigns.group.cluster import engine_configuration
 
 
 def newcomer() -> OrderedDelivery:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.campaigns.group.changes import ReconfigurableCluster, make_settings
 from quorate.core.membership.configuration import (
     EngineConfiguration,
     SettingsNotApplicableError,
@@ -18,6 +17,7 @@ from quorate.core.messaging.interface import ManagerRequest, PacketRefused, Star
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import SerialLink
+from tests.campaigns.group.changes import ReconfigurableCluster, make_settings
 
 ME = NodeId(1)
 

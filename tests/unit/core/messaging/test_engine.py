@@ -5,7 +5,6 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.campaigns.group.cluster import engine_configuration
 from quorate.core.membership.links import LinkChange
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.messaging.interface import (
@@ -27,6 +26,7 @@ from quorate.core.messaging.interface import (
 )
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
+from tests.campaigns.group.cluster import engine_configuration
 from tests.rig import Rig
 
 

@@ -6,11 +6,11 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.campaigns.group.cluster import EngineNode, engine_configuration
 from quorate.core.membership.configuration import LinkKind
 from quorate.model.engine import group, wire
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
+from tests.campaigns.group.cluster import EngineNode, engine_configuration
 
 SECOND = 10**9
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from quorate.campaigns.group.cluster import engine_configuration
 from quorate.core.membership.links import FailureDetector
 from quorate.core.messaging.interface import CancelTimer, Priority, SendPacket, SetTimer
 from quorate.core.messaging.outbox import BURST_BYTES, PACED_PACKETS_MAX, Outbox
 from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from tests.campaigns.group.cluster import engine_configuration
 
 PEER = NodeId(2)
 

@@ -6,11 +6,11 @@ from unittest import mock
 
 import pytest
 
-from quorate.campaigns.group.changes import make_settings
 from quorate.core.membership.configuration import NODES_MAX
 from quorate.core.messaging.removal_notices import ANSWER_INTERVAL_NS, RemovalNotices
 from quorate.model.engine import wire
 from quorate.model.ids import SECOND, NodeId
+from tests.campaigns.group.changes import make_settings
 
 RUN, PEER, OUTSIDER = 77, NodeId(1), NodeId(3)
 

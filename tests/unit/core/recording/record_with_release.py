@@ -19,13 +19,13 @@ import msgspec
 from taped import Tapes
 
 from quorate import __version__
-from quorate.campaigns.random_faults.campaign import run_plan
-from quorate.campaigns.random_faults.cluster import PlannedCluster
-from quorate.campaigns.random_faults.plan import RECIPES, DefenceRecipe, SeedPlan
 from quorate.core.recording import moments, restoring
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.state import recording
+from tests.campaigns.random_faults.campaign import run_plan
+from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.random_faults.plan import RECIPES, DefenceRecipe, SeedPlan
 
 OPTIONS = {
     "none": {},

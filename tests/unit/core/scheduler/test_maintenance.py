@@ -3,9 +3,9 @@
 import pytest
 from lxml import etree
 
-from quorate.campaigns.plan_checker import check_plan
 from quorate.core.scheduler import schedule
 from tests.build import NOW, clone, meta, op, operations, primitive
+from tests.campaigns.plan_checker import check_plan
 from tests.unit.core.scheduler.policy_helpers import (
     ABSENT,
     FAILED,

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from quorate.campaigns.group.cluster import engine_configuration
 from quorate.host.engine import heartbeat
 from quorate.host.engine.local_socket import open_socket
 from quorate.host.log import Log
 from quorate.model.files.authkey import SECRET_BYTES, AuthKey
+from tests.campaigns.group.cluster import engine_configuration
 
 
 @pytest.fixture

@@ -7,7 +7,6 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.campaigns.group.cluster import engine_configuration
 from quorate.host.engine.parts import (
     BUFFERED_BYTES_MAX,
     INCOMPLETE_PACKETS_MAX,
@@ -17,6 +16,7 @@ from quorate.host.engine.parts import (
     split_packet,
 )
 from quorate.model.engine import wire
+from tests.campaigns.group.cluster import engine_configuration
 
 ROOM = 1400
 SENDER = (0, 2)

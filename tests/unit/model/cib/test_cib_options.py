@@ -11,6 +11,7 @@ import subprocess
 import pytest
 from lxml import etree
 
+from generators.options_page import reference_page
 from quorate.model import options
 from quorate.model.cib import Cib, apply, options_at
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
@@ -25,7 +26,6 @@ from quorate.model.options import (
     check_cluster_options,
     option_value,
 )
-from quorate.model.options.__main__ import reference_page
 from quorate.model.options.resource import FENCE_ACTION_OPTIONS
 from quorate.model.reports import EXIT_DESCRIPTIONS, Diagnostic, ExitCode, Location, exit_description, exit_name
 from tests import REPO_ROOT
@@ -100,7 +100,7 @@ def test_refused_values_name_the_option(name: str, text: str) -> None:
 
 def test_the_reference_page_is_current() -> None:
     page = REPO_ROOT / "docs" / "reference" / "options.md"
-    assert page.read_text() == reference_page(), "run `python -m quorate.model.options > docs/reference/options.md`"
+    assert page.read_text() == reference_page(), "run `make generate`"
 
 
 def test_the_pattern_on_the_reference_page_stands_for_the_options_of_each_fence_action() -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
+from generators.settings_page import format_page
 from quorate.model.settings import SETTINGS_KEYS, Settings
-from quorate.tools.reference.settings import format_page
 from tests import REPO_ROOT
 
 PAGE = REPO_ROOT / "docs" / "reference/configuration.md"

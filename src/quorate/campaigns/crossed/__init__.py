@@ -1,1 +1,0 @@
-"""`quorate simulate --crossed`: every workload under every protection, with faults and administrator commands."""

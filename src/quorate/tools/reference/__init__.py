@@ -1,3 +1,0 @@
-"""Generators for reference material that is derived from the code: man pages, shell completions, and tables in the
-manual.
-"""

@@ -1,0 +1,1 @@
+"""`python -m tests.campaigns --crossed`: every workload under every protection, with faults and administrator commands."""

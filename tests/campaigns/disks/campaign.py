@@ -1,0 +1,59 @@
+"""The command `python -m tests.campaigns --disks`, and what its seeds draw."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from functools import partial
+
+import msgspec
+
+from tests.campaigns.crossed import plan as crossed
+from tests.campaigns.crossed.campaign import print_with_tally
+from tests.campaigns.crossed.protections import PLAIN_PAIR
+from tests.campaigns.crossed.run import CrossedOutcome
+from tests.campaigns.daily.run import Shell
+from tests.campaigns.runner import ScenarioMutant, bug_applied, parse_options, run_campaign
+
+from .mutants import BUGS
+from .run import EXTENTS, TROUBLES, WRITERS, DiskRun
+
+_ASSUMED_TIME = "time-compatible"  # With assumed promises, a node with a bad disk leaves.
+VALUES = (*TROUBLES, *EXTENTS, *WRITERS, PLAIN_PAIR, *(value for value in crossed.VALUES if value != _ASSUMED_TIME))
+# Each of these sets replaces its dimension in a share of the seeds, unless the user has chosen a value there.
+_FAVOURITES = (
+    ("voters", 0.3, (PLAIN_PAIR,)),
+    ("workload", 0.5, ("primitive", "address")),
+    ("command", 0.4, ("no-command",)),
+    ("moment", 0.5, ("at-rest",)),
+    ("fault", 0.5, (crossed.NO_FAULT, "power-cut", "crash", "blackout", "isolation", "kill-manager")),
+)
+
+
+def run_seed(
+    seed: int, shell: Shell, scenario_names: tuple[str, ...] = (), mutant: ScenarioMutant | None = None
+) -> CrossedOutcome:
+    rng, values = random.Random(f"disks/{seed}"), set(scenario_names)
+    for dimension, share, favourites in _FAVOURITES:
+        if rng.random() < share and values.isdisjoint(crossed.DIMENSIONS[dimension]):
+            values.update(favourites)
+    trouble, extent, writer = (
+        rng.choice([name for name in names if name in values] or names) for names in (TROUBLES, EXTENTS, WRITERS)
+    )
+    plan = crossed.draw_plan(seed, values)
+    if plan.failover_time == _ASSUMED_TIME:
+        plan = msgspec.structs.replace(plan, failover_time="time-unset")
+    if PLAIN_PAIR in values:
+        faults = tuple(fault for fault in plan.faults if not fault.startswith("arbiter-"))
+        plan = msgspec.structs.replace(plan, voters=PLAIN_PAIR, fencing="device", faults=faults)
+    with bug_applied(mutant):
+        return DiskRun(seed, plan, shell, trouble, extent, writer).run()
+
+
+def main(arguments: Sequence[str], shell: Shell) -> int:
+    description = (
+        "Slow, stalled and failing state disks, crossed with workloads, protections, faults and commands. "
+        "--acts narrows only the dimensions of which it names a value."
+    )
+    options, values = parse_options(arguments, "--disks", description, VALUES, BUGS)
+    return run_campaign(options, values, BUGS, partial(run_seed, shell=shell), partial(print_with_tally, "--disks"))
