@@ -255,7 +255,7 @@ complete -c quorate -n '__quorate_at "quorate lab up"' -l cib -r -F -d 'Your con
 complete -c quorate -n '__quorate_at "quorate lab up"' -l real-agents -d 'Run the real services of --cib, and let all services change the files of this machine'
 complete -c quorate -n '__quorate_at "quorate lab up"' -l engine -r -f -a 'heartbeat corosync' -d 'The group layer: the built-in one, or Corosync if it is installed'
 complete -c quorate -n '__quorate_at "quorate lab up"' -s h -l help -d 'Show this message and exit'
-complete -c quorate -n '__quorate_at "quorate simulate"' -l seeds -r -f -d 'Run this many clusters (default 100)'
+complete -c quorate -n '__quorate_at "quorate simulate"' -l seeds -r -f -d 'Run this many clusters (default 20)'
 complete -c quorate -n '__quorate_at "quorate simulate"' -l first -r -f -d 'Begin with this seed (default 1)'
 complete -c quorate -n '__quorate_at "quorate simulate"' -s h -l help -d 'Show this message and exit'
 complete -c quorate -n '__quorate_at "quorate stop"' -l config -r -F -d 'This node\'s quorate.toml'

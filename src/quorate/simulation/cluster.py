@@ -5,7 +5,7 @@ Terms:
 - manager: the main process of a node, which corresponds to Pacemaker. An effect is a request that its state machine
   returns, such as "run this agent".
 - engine: the membership and messaging layer, which corresponds to Corosync.
-- campaign: a kind of run of `python -m tests.campaigns`.
+- campaign: a kind of run with random seeds (`tests/campaigns`).
 
 Every campaign with complete nodes uses this cluster, and so do `quorate prove` and `quorate what-if`. The cluster
 itself contains no faults and no invariants. Faults (`faults`) act on it, and checkers observe it (`observers`). See

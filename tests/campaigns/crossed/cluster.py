@@ -12,7 +12,6 @@ from quorate.simulation.cluster import LINKS, SimulatedCluster
 from quorate.simulation.engines import EnginesFactory
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.engines.views_node import ViewsEngines
-from quorate.simulation.standstill import StallChecker
 from quorate.simulation.world import World
 from tests.campaigns.addresses.plan import ADDRESS
 from tests.campaigns.daily.checkers import (
@@ -24,6 +23,7 @@ from tests.campaigns.daily.configuration import REMOTE_NODE_NAME, format_cib, fo
 from tests.campaigns.daily.run import Shell
 from tests.campaigns.random_faults.promise_checkers import PromiseChecker
 from tests.campaigns.service_rules import ServiceChecker
+from tests.campaigns.stall_checker import StallChecker
 from tests.campaigns.stated_waits import StatedWaitChecker
 
 from .protections import ALL_VOTERS, FAILOVER_TIMES, FENCINGS, GUEST_AGENTS, TOKENS_MS, build_configurations

@@ -25,10 +25,10 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
 from quorate.simulation.expected import has_unmanaged
 from quorate.simulation.faults import Fault
-from quorate.simulation.standstill import StallChecker
 from quorate.simulation.world import Violation, World, format_violation
 from tests.campaigns.service_rules import ServiceChecker, Tally
 from tests.campaigns.shipped import SHORT_TOKEN_MS
+from tests.campaigns.stall_checker import StallChecker
 from tests.campaigns.stated_waits import StatedWaitChecker
 
 from . import configuration

@@ -29,12 +29,12 @@ from quorate.model.settings.agreed import AgreedSettings, agreed_settings
 from quorate.simulation import idle
 from quorate.simulation.faults.nodes import KillEngine, KillManager, PowerCut, StopProcess
 from quorate.simulation.faults.surroundings import FenceDeviceTrouble, Partition, SlowLink
-from quorate.simulation.standstill import StallChecker
 from quorate.simulation.world import Violation, World, format_violation
 from tests.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker, StopChecker
 from tests.campaigns.daily.configuration import remote_site
 from tests.campaigns.daily.unexplained_outage import UnexplainedOutageChecker
 from tests.campaigns.shipped import choose_token_ms
+from tests.campaigns.stall_checker import StallChecker
 from tests.campaigns.stated_waits import StatedWaitChecker
 
 from .cluster import AdministeredCluster, node_id_of

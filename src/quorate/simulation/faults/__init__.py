@@ -1,7 +1,7 @@
 """The faults of a simulated cluster. Each is a class in the module `nodes`, `surroundings` or `lans`, and is in `table`.
 
 A fault is an immutable value, such as a `PowerCut` with a node and a duration. Its `inject(cluster)` applies it.
-Campaigns (the kinds of runs of `python -m tests.campaigns`), `quorate prove`, `quorate what-if` and tests all inject these
+Campaigns (`tests/campaigns`), `quorate prove`, `quorate what-if` and tests all inject these
 values. Campaigns can also draw them at random from the seed. docs/dev/extending.md explains how to add one.
 """
 

@@ -1,4 +1,4 @@
-"""The table of all simulated faults: the name of each, the campaigns (kinds of runs of `python -m tests.campaigns`) that draw
+"""The table of all simulated faults: the name of each, the campaigns (`tests/campaigns`) that draw
 it, and what a cluster needs for it.
 
 An arbiter is an external tie-breaker.

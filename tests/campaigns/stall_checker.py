@@ -11,9 +11,8 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
-
-from .cluster import SimulatedCluster
-from .world import Violation
+from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.world import Violation
 
 POLL_NS = 500 * MILLISECOND
 TOKEN_TIMEOUTS_MAX = 2
