@@ -62,6 +62,20 @@ def test_a_node_is_a_machine_of_its_own(lab: Laboratory) -> None:
     assert reaches(lab, "n1", "n2")
 
 
+def test_a_node_cannot_write_the_settings_of_the_hosts_kernel(lab: Laboratory) -> None:
+    """This only reads the mounts. A write that the lab failed to stop would change or reset the host."""
+    rows = [line.split() for line in lab.run("n1", ["cat", "/proc/self/mountinfo"]).stdout.splitlines()]
+    mounts = [(row[4], row[5].split(",")[0]) for row in rows if row[4].split("/")[1] in ("proc", "sys")]
+    has_cgroups = lab.run("n1", ["test", "-e", "/sys/fs/cgroup/cgroup.procs"], check=False).returncode == 0
+    own_paths = ["/proc", "/proc/sys/net", "/proc/sys/kernel/random/boot_id", "/sys/devices/virtual/net"]
+    writable = [path for path, mode in mounts if mode == "rw"]
+    assert sorted(writable) == sorted(own_paths + ["/sys/fs/cgroup"] * has_cgroups)
+    script = "find /proc/[!0-9]* -maxdepth 0 '(' -type d -o -type f -perm /222 ')'"
+    shared_paths = lab.run("n1", ["sh", "-c", script]).stdout.split()
+    assert "/proc/sys" in shared_paths
+    assert [path for path in shared_paths if (path, "ro") not in mounts] == []
+
+
 def test_an_installation_below_tmp_is_seen_by_the_nodes(tmp_path: Path) -> None:
     """The whole environment is visible, although one of its subdirectories comes first in `keep_paths`."""
     inner = tmp_path / "environment/lib/packages"

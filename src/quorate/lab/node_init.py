@@ -22,11 +22,12 @@ import time
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from quorate.lab import control_group, kernel
-else:  # Import the two modules without their package, which makes a node boot in a third of the time.
+    from quorate.lab import control_group, kernel, kernel_files
+else:  # Import the modules without their package, which makes a node boot in a third of the time.
     sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
     import control_group
     import kernel
+    import kernel_files
 
 DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
 
@@ -100,8 +101,10 @@ def set_up_node(spec: dict[str, Any]) -> None:
         os.close(os.open(target, os.O_CREAT | os.O_WRONLY))
         kernel.bind_mount(f"/proc/self/fd/{open_files[name]}", target)
         kernel.set_writable(target, True)
-    kernel.mount("proc", "/proc", "proc")
-    kernel.mount("sysfs", "/sys", "sysfs")
+    for mount_point, kind in (("/proc", "proc"), ("/sys", "sysfs")):
+        kernel.set_writable(mount_point, False)  # The host's mounts stay beneath the node's.
+        kernel.mount(kind, mount_point, kind)
+    kernel_files.protect()
     with open("/run/laboratory/boot_id", "w") as file:
         file.write(spec["boot_id"] + "\n")
     kernel.bind_mount("/run/laboratory/boot_id", "/proc/sys/kernel/random/boot_id")

@@ -23,7 +23,7 @@ from tests.machines.grids import now_s
 from tests.machines.parity import devices as parity_devices
 from tests.machines.parity.emulators import ADDRESS, SSH_CONFIG
 from tests.machines.parity.scenario import Setup
-from tests.machines.parity.stacks import FENCING_DELAY_S, MASK_SYSRQ, STATUS, run_script
+from tests.machines.parity.stacks import FENCING_DELAY_S, STATUS, run_script
 
 from . import devices
 from .cells import Cell
@@ -188,8 +188,6 @@ class Site:
             libraries = f"LD_LIBRARY_PATH={DAEMONS}/usr/lib/{sysconfig.get_config_var('MULTIARCH')}"
             lines.append(f"[ {{node}} != {TARGET} ] || {libraries} {DAEMONS}/usr/sbin/named -n 1 -c /etc/named.conf")
             lines.append(f"[ {{node}} = {TARGET} ] || until getent hosts {_ARBITER_NAME}; do sleep 1; done")
-        if not self._checkout:
-            lines.append(MASK_SYSRQ)
         if self._disk:
             lines.append(parity_devices.SCSI_BOOT_SCRIPT)
         return "\n".join([*lines, f"exec {shlex.join(plan.boot[0])}"])

@@ -10,6 +10,7 @@ import os
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
 import uuid
@@ -174,6 +175,7 @@ class Containers:
             f"{uuid.uuid4()}",
             self._disk,
             SHARED_DISK,
+            sys.executable,
         ]
         with open(self._scratch / f"{name}.console", "ab") as console:
             init = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=console, stderr=subprocess.STDOUT)

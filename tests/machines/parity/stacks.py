@@ -36,12 +36,6 @@ FENCING_DELAY_S = 15
 STAGING_S = 8
 KEEPALIVED_CONF = "/etc/keepalived/keepalived.conf"
 _KEEPALIVED_START = f"[ ! -e {KEEPALIVED_CONF} ] || exec keepalived --dont-fork --log-console --no-syslog"
-# sbd and Pacemaker reset a node through SysRq, which would hit the host. Without it they call reboot(2), which ends only
-# the node's PID namespace.
-MASK_SYSRQ = """for file in /proc/sysrq-trigger /proc/sys/kernel/sysrq; do
-    [ ! -e $file ] || mount --bind /dev/null $file || exit
-done
-"""
 # The lab's watchdog takes no ioctl, so sbd does not set its timeout (-T), and the bridge does.
 _SBD_START = f"""set -a; . /etc/default/sbd; SBD_WATCHDOG_DEV=/run/watchdog SBD_MOVE_TO_ROOT_CGROUP=no; set +a
 [ -p /run/watchdog ] || mkfifo /run/watchdog
@@ -140,7 +134,7 @@ class Pacemaker(Stack):
             files[_COROSYNC_CONF] = (files[_COROSYNC_CONF][0].replace("two_node: 1", _QDEVICE), 0o644)
             files[_SBD_CONF] = (f"{Path(_SBD_CONF).read_text()}\nSBD_WATCHDOG_TIMEOUT={QDEVICE_WATCHDOG_S}\n", 0o644)
         start = (
-            f"{MASK_SYSRQ}corosync -f &\nuntil corosync-cfgtool -s >/dev/null 2>&1; do sleep 0.2; done\n"
+            "corosync -f &\nuntil corosync-cfgtool -s >/dev/null 2>&1; do sleep 0.2; done\n"
             f"{_QDEVICE_START if self.setup.has_arbiter else ''}"
             f"{_SBD_START if self.setup.kind == 'watchdog' else ''}"
             "until pacemakerd -f || [ $? = 100 ]; do sleep 1; done"  # Its unit restarts it in the same way.

@@ -25,7 +25,7 @@ from tests.machines.grid_stacks import find_programs, plan_pair
 from tests.machines.grids import now_s
 from tests.machines.nemesis.judge import SECOND, Write, parse_writes
 from tests.machines.nemesis.machines import SETTINGS, share_file
-from tests.machines.parity.stacks import MASK_SYSRQ, STATUS, Pacemaker, Quorate, run_script
+from tests.machines.parity.stacks import STATUS, Pacemaker, Quorate, run_script
 
 from . import places
 from .cell import FAR, NODES, Cell
@@ -241,10 +241,10 @@ class Site:
         node_files = {}
         far_boot = ("quorate-arbiter", "run") if cell.part == "arbiter" else (places.KEEP_DAEMON,)
         if checkout:
-            daemon, boot = {"quorate": f"{find_programs(checkout)}/quorate"}, plan.boot
+            daemon = {"quorate": f"{find_programs(checkout)}/quorate"}
             node_files[FAR] = dict.fromkeys((SETTINGS, "/etc/quorate/authkey"), ("", 0o600))
         else:
-            daemon, boot = {"pacemaker-remoted": places.REMOTED}, (("sh", "-c", MASK_SYSRQ + plan.boot[0][-1]),)
+            daemon = {"pacemaker-remoted": places.REMOTED}
             files[places.PEER_KEY] = (secrets.token_hex(128), 0o644)
         has_far = cell.place == "remote" or cell.part == "arbiter"
         plan = dataclasses.replace(plan, nodes=(*NODES, FAR) if has_far else NODES)
@@ -255,7 +255,6 @@ class Site:
             files[SETTINGS] = (f'{files[SETTINGS][0]}[store]\nnodes = ["n1", "n2"]\n', files[SETTINGS][1])
         return dataclasses.replace(
             plan,
-            boot=boot,
             node_boot={FAR: (far_boot,)},
             files=files,
             node_files=node_files,
