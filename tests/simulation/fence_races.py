@@ -4,7 +4,7 @@ A seed draws the token timeout, the engine, each node's levels, devices of 0.3 t
 repairs, one-way cuts, a pause and crashes of daemons. Every device keeps to the time that its configuration, or an
 earlier test, gives it.
 
-That is every fifth seed. The others try the exceptions to the turns (`race_sites`), some beside a node of 0.3.0.
+That is every fifth seed. The others try the exceptions to the turns (`race_sites`), some beside a node of the last release.
 """
 
 from __future__ import annotations

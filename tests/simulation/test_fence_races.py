@@ -174,8 +174,8 @@ def brief_meeting_during_the_standbys_command():
     return pair
 
 
-def forget_agreed_token(times, *arguments, **keywords):
-    return race_delays.begin_turns(msgspec.structs.replace(times, token_ms=0), *arguments, **keywords)
+def use_own_token(self, state, read_shared_times=request_delays.RequestDelays.race_times):
+    return msgspec.structs.replace(read_shared_times(self, state), token_ms=self.token_ms)
 
 
 def read_current_times(self, state):
@@ -193,7 +193,7 @@ MUTANTS = {
     staggered_cut_with_tight_delay: (race_times.RaceSchedule, "first_extension_ms", 0),
     crossed_cuts_and_late_devices: (race_times, "LATER_EXTENSION_FACTOR", 1),
     paused_node_on_corosync: (race_delays, "token_beyond_pace_ms", lambda token_ms: 0),
-    token_that_only_one_node_has_changed: (request_delays, "begin_turns", forget_agreed_token),
+    token_that_only_one_node_has_changed: (request_delays.RequestDelays, "race_times", use_own_token),
     slow_second_level: (turns.Turns, "command_window", ignore_device_time),
     delayed_agent: (device_times, "_parameter_ms", lambda device, name: 0),
     observed_slow_device: (device_times, "longest_stored_ms", lambda cib, device: 0),
@@ -211,6 +211,21 @@ def test_one_node_survives_and_the_mutant_loses_both(schedule, monkeypatch):
     assert len(schedule().survivors()) == 1
     monkeypatch.setattr(*MUTANTS[schedule])
     assert schedule().survivors() == []
+
+
+@pytest.mark.parametrize(("has_deadline", "survivor_count"), [(True, 1), (False, 0)])
+def test_the_driver_starts_no_agent_after_the_turn(has_deadline, survivor_count):
+    """The manager stalls between its decision and the start of the agent. Without the deadline, both nodes are off."""
+    pair = split_pair(for_both("bmc", 9.9))
+    active = pair.cluster.nodes["n1"]
+    run_agent = active._run_fence_agent
+
+    def run_late(effect):
+        late_effect = effect if has_deadline else msgspec.structs.replace(effect, start_by=0)
+        pair.after(0 if effect.action == "status" else 9, lambda: run_agent(late_effect))
+
+    active._run_fence_agent = run_late
+    assert len(pair.survivors()) == survivor_count
 
 
 @pytest.mark.parametrize("seed", range(6))
@@ -325,13 +340,6 @@ def test_the_off_of_a_hypervisor_ends_no_fencing_delay():
     assert not pair.commands
     pair.wait(12)
     assert [sender for _, sender, _ in pair.commands] == ["n2"]
-
-
-def test_a_direct_cable_costs_a_turn_until_both_nodes_are_upgraded(monkeypatch):
-    monkeypatch.setattr(entries, "PLAIN_TURNS", entries.RULES + 1)
-    pair = patient_pair(2, engine="views")
-    pair.after(0.01, lambda: lose_carrier(pair, "n2"))
-    assert hang_active_node(pair) == pytest.approx(79, abs=1)
 
 
 def test_a_standby_whose_engine_restarts_does_not_begin_early():

@@ -58,7 +58,7 @@ def crash_engine(*gaps_s: int) -> bool:
     return any("runs fence off" in line or "runs fence reboot" in line for line in cluster.world.trace)
 
 
-@mock.patch.object(execution, "choose_reboot_split", lambda *_, has_node: RebootSplit.IF_POSSIBLE)
+@mock.patch.object(execution, "choose_reboot_split", lambda *_, is_target_verified: RebootSplit.IF_POSSIBLE)
 def test_a_node_may_be_switched_on_by_hand_between_off_and_on() -> None:
     cluster = request_reboot(0)
     node = cluster.nodes["n3"]

@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 from pathlib import Path
-from unittest import mock
 
-import msgspec
 import pytest
 
 from quorate.analysis.shell import SimulatedConnection, run_crm
-from quorate.core.fencing.former.faults import FAULTY_LINKS_ATTRIBUTE
 from quorate.diagnosis.doctor import DoctorFacts, RunningClusterFacts, examine_cluster
-from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.private import set_private_attribute
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.model.words import can_localize, in_words
@@ -97,19 +92,6 @@ def test_no_shorter_delay_is_advised_for_a_device_that_was_slow(options):
         pair.fence_for_trial(node)
     (finding,) = diagnose(pair)
     assert causes_of(finding) == {"observation"} and not finding.remedy_lines
-
-
-def test_a_link_fault_that_an_earlier_release_has_reported_counts_until_the_upgrade():
-    pair = Pair(level() | level("pdu"))
-    manager = pair.cluster.nodes["n1"].manager
-    set_private_attribute(manager.state.cib, "n2", FAULTY_LINKS_ATTRIBUTE, "net0")
-    assert diagnose(pair, is_running=True) == []
-    tracker = manager.fencer.load_tracker
-    tracker.rules = msgspec.structs.replace(tracker.rules, has_plain_turns=False)
-    with mock.patch.object(entries, "PLAIN_TURNS", entries.RULES + 1):
-        (finding,) = diagnose(pair, is_running=True)
-        assert finding.problem.fields["wait_ms"] == announced_ms(pair)
-    assert causes_of(finding) == {"levels", "release"}
 
 
 def wait_message(cluster, node):

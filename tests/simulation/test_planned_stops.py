@@ -12,7 +12,6 @@ from quorate.core.manager import situation
 from quorate.core.manager.leave_consent import LeaveConsent
 from quorate.core.manager.own_promise import OwnPromise
 from quorate.core.promises.table import decode_table
-from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import SlowStops
 
@@ -152,14 +151,6 @@ def test_a_node_leaves_at_the_escalation_time_although_a_member_never_consents()
     with mock.patch.object(LeaveConsent, "advance", return_value=[]):
         stops.stop("n3", "n2", gap_s=1)
     assert ("n2", "departure-late") in stops.reports
-
-
-def test_no_consent_is_sent_to_an_earlier_release(monkeypatch):
-    monkeypatch.setattr(entries, "RULES", entries.WATCHDOGS - 1)
-    with mock.patch.object(entries, "encode", wraps=entries.encode) as encode:
-        Stops("majority-lapse", 3).stop("n3", "n2", wait_s=20)
-    sent = {type(call.args[1]) for call in encode.call_args_list}
-    assert entries.ShutdownDone in sent and entries.LeaveConsented not in sent
 
 
 def check_cut_while_leaving(after_s, failover_time):

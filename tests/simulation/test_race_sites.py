@@ -1,10 +1,11 @@
-"""The stories of the fence race hold, and their checks find the faults of release 0.3.0."""
+"""The stories of the fence race hold, also beside the last release."""
 
 from __future__ import annotations
 
 import random
 from unittest import mock
 
+import msgspec
 import pytest
 
 from quorate.core.fencing import execution, host_checks
@@ -12,10 +13,10 @@ from quorate.core.fencing.execution import FenceExecution
 from quorate.model.fencing import machines, trust
 
 from .pair_race import NODES
-from .race_sites import device_stories, release, stories
+from .race_sites import cabling, device_stories, release, stories
 from .race_sites.campaign import STORIES, run_story
 from .race_sites.devices import draw_layout
-from .race_sites.site import Site
+from .race_sites.site import Site, peer_of
 from .regressions import assert_catches
 
 needs_release = pytest.mark.usefixtures("unpacked_release")
@@ -41,21 +42,45 @@ def test_the_active_node_wins_beside_the_last_release(name):
 
 
 @needs_release
+@pytest.mark.parametrize("name", NODES)
+@pytest.mark.parametrize("story", [stories.survivor_reboot, stories.brief_meeting, cabling.pulled_cables])
+def test_a_story_holds_beside_the_last_release(story, name):
+    assert run_story(story, 1, (name,))[1] is None
+
+
+@needs_release
+@pytest.mark.parametrize("old_name", NODES)
+def test_each_release_inherits_the_race_of_the_other(old_name):
+    """The facts pass from 0.5.0 to this release in a reload, and the other way in a return to it."""
+    site = Site(draw_layout(random.Random(1), "bmc"), seed=1, token_ms=1_000, active="n1", released=(old_name,))
+    site.boot(gap_s=0)
+    old_tracker, tracker = (site.nodes[name].manager.fencer.load_tracker for name in (old_name, peer_of(old_name)))
+    site.split()
+    assert site.wait_for(lambda: old_tracker.begun_turns and tracker.begun_turns, poll_s=0.05)
+
+    def inherit(giver, heir):
+        successor = type(heir)()
+        successor.restore(msgspec.msgpack.decode(msgspec.msgpack.encode(giver.facts()), type=type(heir.facts())))
+        assert msgspec.to_builtins(successor.facts()) == msgspec.to_builtins(giver.facts())
+        return successor
+
+    assert inherit(old_tracker, tracker).has_met_rival
+    assert inherit(tracker, old_tracker).rules == old_tracker.rules
+
+
 @pytest.mark.parametrize(
-    ("story", "schedule", "code"),
+    ("story", "schedule"),
     [
-        (stories.hiccup, 5, "fenced-for-hiccup"),
-        (stories.lasting_split, 2, "both-off"),
-        (stories.pause, 15, "healthy-node-fenced"),
-        (stories.cut_after_resume, 16, "both-off"),
-        (stories.power_cut_in_wait, 4, "off-unnoticed"),
-        (stories.dead_board, 2, "no-service"),
-        (stories.survivor_reboot, 1, "running-peer-fenced"),
+        (stories.hiccup, 5),
+        (stories.lasting_split, 2),
+        (stories.pause, 15),
+        (stories.cut_after_resume, 16),
+        (stories.power_cut_in_wait, 4),
+        (stories.dead_board, 2),
     ],
 )
-def test_a_schedule_holds_and_the_last_release_fails_it(story, schedule, code):
+def test_a_schedule_that_has_cost_a_node_holds(story, schedule):
     assert run_story(story, schedule)[1] is None
-    assert run_story(story, schedule, NODES)[1].code == code
 
 
 def test_the_bmc_of_a_replaced_machine_makes_no_second_owner():

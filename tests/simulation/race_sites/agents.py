@@ -66,7 +66,7 @@ class FenceAgents:
         kill_usual(key)
 
     def suspend(self, name):
-        """Let the hypervisor save a guest. The simulator of the last release can only pause it for a fixed time."""
+        """Let the hypervisor save a guest."""
         self._world.note("fault", f"{name} is suspended")
         self.suspended.add(name)
         self._nodes[name].stop_process("both", SUSPENSION_NS)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from quorate.core import events as ev
 from tests.simulation.pair_race import NODES
 
+from .release import convert_for
 from .site import peer_of, require
 from .stories import SLACK_S, draw_outage
 
@@ -65,9 +66,9 @@ CABLINGS = {
 
 
 def show_nics(site, name, cabling, *dead_nics):
-    """Report a node's NICs to its manager, unless it runs a release that does not read them."""
-    for event in cabling.events(dead_nics) if name not in site.released else ():
-        site.nodes[name].deliver(event)
+    """Report a node's NICs to its manager."""
+    for event in cabling.events(dead_nics):
+        site.nodes[name].deliver(convert_for(site.nodes[name], event))
 
 
 def pull_cables(site, name, cabling):
@@ -90,7 +91,7 @@ def pulled_cables(site, rng):
         site.wait(rng.uniform(0, rng.choice((site.token_s + SLACK_S, 60))))
         show_nics(site, rng.choice(names), cabling)
     site.settle()
-    if not (has_outage or is_replugged or site.released):
+    if not (has_outage or is_replugged):
         is_told_apart = cabling.is_pull_noticed and not cabling.is_dead_peer_late
         loser = site.active if is_told_apart and names == (site.active,) else site.standby
         require(site.agents.victims == [loser], "wrong-winner", cabling)

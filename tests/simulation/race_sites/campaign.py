@@ -1,4 +1,4 @@
-"""Draws a site and a story from a seed, and compares a mixed pair with two nodes of 0.3.0."""
+"""Draws a site and a story from a seed. In some seeds, one node runs the last release."""
 
 from __future__ import annotations
 
@@ -60,17 +60,12 @@ def run_story(story, seed, released=()):
 
 
 def find_known_cause(site, violation):
-    """Return the limit or the fault of 0.3.0 that explains a violation, or "".
-
-    Two nodes of 0.3.0 may escape such a fault by luck: one of them may be fenced early, on a wrong "off".
-    """
-    if violation.code in ("two-owners", "no-service"):
-        return ""
-    return site.old_fault or site.limits.get(violation.code, "")
+    """Return the limit that explains a violation, or ""."""
+    return "" if violation.code in ("two-owners", "no-service") else site.limits.get(violation.code, "")
 
 
 def simulate_site(seed, story=None, *, shows_trace=False):
-    """Simulate one story, and return its kinds. Raise a violation unless a limit or release 0.3.0 explains it."""
+    """Simulate one story, and return its kinds. Raise a violation unless a known limit explains it."""
     rng = random.Random(f"{seed}/story")
     (drawn_story,) = rng.choices(list(STORIES), [weight for weight, _ in STORIES.values()])
     story = story or drawn_story
@@ -80,10 +75,7 @@ def simulate_site(seed, story=None, *, shows_trace=False):
         print(site.layout, *site.world.trace, sep="\n")
     kinds = {story.__name__.replace("_", "-"), site.layout.name}
     kinds |= {"old-active" if name == site.active else "old-standby" for name in released}
-    former_violation = run_story(story, seed, NODES)[1] if released else None
-    for pair, result in (("mixed", violation), ("0.3.0", former_violation)) if released else ():
-        kinds |= {f"{result.code} ({pair} pair)"} if result else set()
-    if violation is None or (former_violation and former_violation.code == violation.code != "two-owners"):
+    if violation is None:
         return kinds
     if cause := find_known_cause(site, violation):
         print(f"seed {seed} has the known cause {cause}: {violation}", flush=True)

@@ -12,7 +12,6 @@ from .stories import REJOIN_S, SLACK_S
 def suspension(site, rng):
     """A guest that a reboot resumes is no second owner, and costs no node."""
     name, pause_s = rng.choice((site.active, site.active, site.standby)), rng.uniform(0, 70)
-    name = site.released[0] if site.released else name  # The last release believes the hypervisor.
     site.wait(pause_s)  # Sometimes the devices have been checked by now.
     site.agents.suspend(name)
     require(site.wait_for(lambda: not site.agents.suspended), "no-fencing")
@@ -29,7 +28,7 @@ def switch_returns(site, rng):
     site.heal()
     site.wait(lag_s + POWER_OFF_S_MAX + site.token_s)
     site.settle()
-    require(site.released or not site.agents.victims, "late-command", site.agents.victims)
+    require(not site.agents.victims, "late-command", site.agents.victims)
 
 
 def heal_under_way(site, rng):
@@ -45,7 +44,7 @@ def heal_under_way(site, rng):
 
 def split_after_migration(site, rng):
     """Each guest is defined on both hosts. The one that does not run it confirms no fencing."""
-    site.agents.starts_copies = not site.released  # The last release takes the hosts in the order of their names.
+    site.agents.starts_copies = True
     site.agents.works_from[site.active] = rng.choice((0, NEVER, NEVER))
     site.split()
     site.settle()

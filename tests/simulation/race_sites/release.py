@@ -1,4 +1,4 @@
-"""Runs nodes of release 0.3.0 in a simulated cluster. That release's own code is imported under another name."""
+"""Runs nodes of the last release in a simulated cluster. That release's own code is imported under another name."""
 
 from __future__ import annotations
 
@@ -14,18 +14,20 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+import msgspec
+
 from quorate.simulation.engines.heartbeat import Datagram
 from tests import REPO_ROOT
+from tests.releases import LAST_RELEASE
 
-COMMIT = "25be449b0"
 PACKAGE = "quorate_released"
-MISSING = f"the history of this checkout has no commit {COMMIT}: git fetch --unshallow"
+MISSING = f"the history of this checkout has no commit {LAST_RELEASE}: git fetch --unshallow"
 
 
 @functools.cache
 def unpack_release():
     """Make the release importable, and return its temporary directory. Return None if the history lacks it."""
-    command = ["git", "-C", str(REPO_ROOT), "archive", f"{COMMIT}:src/quorate"]
+    command = ["git", "-C", str(REPO_ROOT), "archive", f"{LAST_RELEASE}:src/quorate"]
     archive = subprocess.run(command, capture_output=True, check=False)
     if archive.returncode:
         return None
@@ -43,6 +45,12 @@ def unpack_release():
 def import_for(node, module):
     """Return a module of the release that a simulated node runs."""
     return importlib.import_module(f"{type(node).__module__.partition('.')[0]}.{module}")
+
+
+def convert_for(node, event):
+    """Return an event of the manager as an object of the release that a simulated node runs."""
+    event_type = getattr(import_for(node, "core.events"), type(event).__name__)
+    return msgspec.convert(msgspec.to_builtins(event), event_type)
 
 
 def _import_released(module):

@@ -38,13 +38,12 @@ def require(condition, code, detail=""):
 
 
 class Site(Observer):
-    """A pair whose service runs on `active`. The `released` nodes run 0.3.0. Times are in seconds."""
+    """A pair whose service runs on `active`. The `released` nodes run the last release. Times are in seconds."""
 
     def __init__(self, layout, *, seed, token_ms, active, has_cable=False, released=()):
         self.layout, self.released, self.token_s = layout, released, token_ms / 1_000
         self.active, self.standby = active, peer_of(active)
         self.limits = {}  # By the code of a violation that no rule excludes in this schedule: the name of the limit.
-        self.old_fault = ""  # The name of a known fault that a node of 0.3.0 has committed.
         self._views_at_heal = []
         self._without_carrier = set()
         self._split_at = 0
@@ -58,13 +57,10 @@ class Site(Observer):
         settings = Settings.parse(text, "quorate.toml")
         self.cluster = SimulatedCluster.from_settings(self.world, settings, cib, HeartbeatEngines)
         self.cluster.observers.append(self)
-        for node in self.cluster.nodes.values() if layout.name in GUEST_LAYOUTS else ():
-            node.manager_configuration = msgspec.structs.replace(node.manager_configuration, machine_kind=VIRTUAL)
         if released:
             install_release(self.cluster, released, text, cib)
-            # Without jitter, a cut strikes the same packet in the run with which this one is compared.
-            for conditions in self.cluster.network.conditions.values():
-                conditions.delay_ns_min = conditions.delay_ns_max
+        for node in self.cluster.nodes.values() if layout.name in GUEST_LAYOUTS else ():
+            node.manager_configuration = msgspec.structs.replace(node.manager_configuration, machine_kind=VIRTUAL)
         self.nodes, self.network = self.cluster.nodes, self.cluster.network
         self.agents = FenceAgents(self.cluster, layout)
 
@@ -85,14 +81,6 @@ class Site(Observer):
     def on_service_started(self, node, resource):
         require(len(self.owners) < 2, "two-owners")
 
-    def on_report(self, node, report):
-        if node not in self.released or not self.nodes[peer_of(node)].machine.is_on:
-            return
-        if report.code == "fencing-at-once" or "reports it as off" in str(report.fields.get("cause")):
-            self.old_fault = "old-node-believes-off"
-        elif report.code == "fencing-begun" and self.nodes[node].machine.clock_lag:
-            self.old_fault = "old-node-fences-after-pause"
-
     @property
     def now(self):
         return self.world.now / SECOND
@@ -110,10 +98,6 @@ class Site(Observer):
         """The id of each manager's view, if it has both nodes."""
         views = (node.manager and node.manager.situation.view for node in self.nodes.values())
         return [str(view.id) for view in views if view and len(view.nodes) == 2]
-
-    def has_shortcuts(self, name):
-        """Return whether a node may believe a device's "off". An older peer does not say that it is physical."""
-        return name in self.released or not self.released
 
     def wait(self, seconds):
         self.world.run_until(self.world.now + round(seconds * SECOND))

@@ -153,7 +153,7 @@ def link_fault(site, rng):
 
 def direct_cable(site, rng):
     """The active node's power supply fails, with its BMC and the cable's carrier. The announced delay holds."""
-    delay_s = NEVER if site.released else status(site.cluster).fence_race.second_after_ms / 1_000
+    delay_s = status(site.cluster).fence_race.second_after_ms / 1_000
     due_at = site.now + site.token_s + delay_s + SLACK_S
     site.agents.dead_supplies.add(site.active)
     site.nodes[site.active].is_unplugged = True
@@ -171,7 +171,7 @@ def power_cut_in_wait(site, rng):
     site.nodes[site.active].power_off()
     off_at = site.now
     site.settle()
-    if (bmc := site.layout.devices.get(f"bmc-{site.active}")) and not bmc.is_stale and site.has_shortcuts(site.standby):
+    if (bmc := site.layout.devices.get(f"bmc-{site.active}")) and not bmc.is_stale:
         due_at = off_at + 2 * bmc.query_s + 5 + SLACK_S  # The longest pause between two queries is 5 s.
         require(site.agents.commands[0].at <= due_at, "off-unnoticed", site.agents.commands[0])
 
@@ -181,7 +181,7 @@ def dead_board(site, rng):
     site.wait(80)  # The BMC has been checked by then.
     site.nodes[site.active].is_unplugged = True
     site.nodes[site.active].power_off()
-    require(site.wait_for(lambda: site.owners, 55) or not site.has_shortcuts(site.standby), "no-service")
+    require(site.wait_for(lambda: site.owners, 55), "no-service")
 
 
 def survivor_reboot(site, rng):
@@ -200,7 +200,7 @@ def survivor_reboot(site, rng):
         site.confirm_off(survivor.name)
         require(site.wait_for(lambda: site.owners), "no-service")
     survivor.boot()
-    if peer_state == "off" and site.layout.name in TRUSTED_LAYOUTS and site.has_shortcuts(survivor.name):
+    if peer_state == "off" and site.layout.name in TRUSTED_LAYOUTS:
         require(site.wait_for(lambda: site.owners, 120), "no-service")
         return
     unnoticed_until = 0

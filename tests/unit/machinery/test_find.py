@@ -16,6 +16,6 @@ def test_a_test_file_is_its_own_test() -> None:
 
 
 def test_a_file_gets_the_tests_of_its_package_or_of_the_one_above() -> None:
-    for file, directory in [("messaging/rounds.py", "messaging"), ("fencing/former/delay.py", "fencing")]:
+    for file, directory in [("messaging/rounds.py", "messaging"), ("fencing/race_delays.py", "fencing")]:
         own_tests = {find.relative(test) for test in (find.ROOT / "tests/unit/core" / directory).glob("test_*.py")}
         assert own_tests and own_tests <= set(find.tests_of(f"src/quorate/core/{file}"))

@@ -58,7 +58,7 @@ FILES_BY_REASON = {
         core/manager/clients/writes.py model/cib/remotes.py model/fencing/advice.py
     """,
     "must get the same result as a node with an earlier release": """
-        core/fencing/former/loads.py core/quorum/stop_timeouts.py model/cib/holdings.py
+        core/quorum/stop_timeouts.py model/cib/holdings.py
         supervisor/preconditions/former_reading.py model/cib/status/fail_counts.py
     """,
 }

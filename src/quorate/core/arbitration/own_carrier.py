@@ -44,7 +44,6 @@ class CarrierView(Protocol):
     @property
     def unplugged_nics(self) -> tuple[str, ...]: ...
     def is_unplugged(self, now: int) -> bool: ...
-    def has_faulty_link(self, now: int) -> bool: ...
 
 
 class CarrierForInputs(CarrierView, Protocol):
@@ -90,10 +89,6 @@ class OwnCarrier:
             report = fx.Report(severity="info", code="client-nics", fields=fields)
         last_report, self._last_report = self._last_report, report
         return [] if report == last_report else [report]
-
-    def has_faulty_link(self, now: int) -> bool:
-        """Return whether any heartbeat link cannot send."""
-        return any(now < until for until in self._faulty_until.values())
 
     @property
     def unplugged_nics(self) -> tuple[str, ...]:

@@ -72,7 +72,7 @@ from .plan import (
     steps_of,
 )
 from .race import node_id, yields_to_earlier_request
-from .race_delays import AnyTurns, order_after_failure
+from .race_delays import order_after_failure
 from .reboots import choose_reboot_split, mark_resuming_steps, resumption_notice_ms
 from .turns import Turns
 from .unfencing import is_followed_by_off, refencing_steps, unfencing_obstacle
@@ -117,7 +117,7 @@ class FenceExecution:
         # For the successes among `unapplied_results`: how long the devices took, also if the target was off already.
         self.device_ms_by_request: dict[str, int] = {}
         # By target: the turns in the fence races in which this node has requested fencing.
-        self.turns_by_target: dict[str, AnyTurns] = {}
+        self.turns_by_target: dict[str, Turns] = {}
         self.observed_times: dict[str, StoredFenceTime] = {}  # Those that may not be in the configuration yet.
         # By target: its boot id, the devices that have reported it as off, and when (`power_evidence`).
         self.off_reports: dict[str, tuple[str, tuple[FenceDevice, ...], int]] = {}
@@ -141,7 +141,7 @@ class FenceExecution:
             sorted({key for key, job in self.jobs.items() if not job.is_result_submitted} | set(self.unapplied_results))
         )
 
-    def turns_against(self, target: str, boot_id: str) -> AnyTurns | None:
+    def turns_against(self, target: str, boot_id: str) -> Turns | None:
         """Return this partition's turns if it is in a fence race against this boot of the target."""
         turns = self.turns_by_target.get(target)
         return turns if turns is not None and turns.boot_id == boot_id else None
@@ -300,7 +300,7 @@ class FenceExecution:
     def on_configuration_changed(self, now: int) -> None:
         """End the jobs that wait for a turn after a failure, so that the turn is used with the repaired devices."""
         for job in list(self.jobs.values()):
-            if not job.is_waiting(now) or job.has_acted or not isinstance(self._turns_of(job), Turns):
+            if not job.is_waiting(now) or job.has_acted or self._turns_of(job) is None:
                 continue
             if job.level_failure_reasons:
                 self._fail_job(job, now, reason=join_reasons(job.level_failure_reasons))
@@ -408,7 +408,7 @@ class FenceExecution:
             return
         if job.level_index < 0:
             job.levels = self._levels(job.request, state)
-            if job.request.attempt > 1 and isinstance(turns := self._turns_of(job), Turns):
+            if job.request.attempt > 1 and (turns := self._turns_of(job)) is not None:
                 job.levels = order_after_failure(turns, job.levels, job.request.target, state.cib, now)
         self._report_stranded_supplies(job)
         job.steps, job.step_index, job.timer_fires_at = [], 0, 0
@@ -442,7 +442,7 @@ class FenceExecution:
             request.id,
             default_ms,
             self._agent_capabilities,
-            choose_reboot_split(request.target, state, has_node=self._has_target(job)),
+            choose_reboot_split(request.target, state, is_target_verified=self._has_target(job)),
         )
         if not job.was_off:
             job.steps = mark_resuming_steps(job.steps, request, state)
@@ -459,7 +459,7 @@ class FenceExecution:
         turns = self._turns_of(job)
         return turns is None or fits_retry(job, turns, state.cib, now)
 
-    def _turns_of(self, job: FenceJob) -> AnyTurns | None:
+    def _turns_of(self, job: FenceJob) -> Turns | None:
         is_race = job.is_for_lost_node and not job.was_off
         return self.turns_against(job.request.target, job.request.boot_id) if is_race else None
 

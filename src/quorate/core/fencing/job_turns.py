@@ -6,33 +6,29 @@ from quorate.model.cib import Cib
 from quorate.model.fencing.devices import FenceDevice
 
 from .jobs import FenceJob
-from .race_delays import AnyTurns, first_active_devices, has_room_for_retry
+from .race_delays import first_active_devices, has_room_for_retry
 from .turns import AgentRun, Turns
 
 
-def find_run_window(job: FenceJob, turns: AnyTurns, device: FenceDevice, cib: Cib, now: int) -> tuple[int, int]:
+def find_run_window(job: FenceJob, turns: Turns, device: FenceDevice, cib: Cib, now: int) -> tuple[int, int]:
     """Return the earliest and the latest start of the agent run that the job has prepared."""
     is_first_try = job.step_tries <= 1 and not first_active_devices(job.levels[: job.level_index])
-    if isinstance(turns, Turns):
-        is_first_try = is_first_try and job.request.attempt == 1
-    else:
-        is_first_try = is_first_try and not job.level_index
+    is_first_try = is_first_try and job.request.attempt == 1
     is_check = job.checked_device is not None
     run = AgentRun(device=device, is_host_check=is_check, begins_try=job.begins_try, is_first_try=is_first_try)
     return turns.window(run, cib, now)
 
 
-def find_delay_end(job: FenceJob, turns: AnyTurns, cib: Cib, now: int) -> int:
+def find_delay_end(job: FenceJob, turns: Turns, cib: Cib, now: int) -> int:
     """Return when the job's delay ends. That includes the wait for a later turn, if the first is over by then."""
     levels = job.remaining_levels
     if job.level_index >= 0 or not levels or now >= job.delay_ends_at:
         return job.delay_ends_at
-    is_first_try = job.request.attempt == 1 or not isinstance(turns, Turns)
-    run = AgentRun(device=levels[0].devices[0], is_first_try=is_first_try)
+    run = AgentRun(device=levels[0].devices[0], is_first_try=job.request.attempt == 1)
     return turns.window(run, cib, job.delay_ends_at)[0]
 
 
-def fits_retry(job: FenceJob, turns: AnyTurns, cib: Cib, now: int) -> bool:
+def fits_retry(job: FenceJob, turns: Turns, cib: Cib, now: int) -> bool:
     """Return whether this turn has room to repeat the failed step, and for the next level if it fails again."""
     return has_room_for_retry(
         turns,

@@ -33,8 +33,6 @@ from quorate.model.fencing.configuration import service_state, started_resources
 from quorate.model.store import won
 from quorate.model.values import parse_score
 
-from .former import loads as former_loads
-from .race_rules import RaceRules
 from .race_times import RaceTimes
 from .turns import Turns
 
@@ -85,10 +83,7 @@ class _LoadSnapshot(msgspec.Struct, frozen=True):
 
 
 class RaceFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the next manager of this boot needs to keep to the same turns.
-
-    The fields are those of `SharedLoadTracker` and its `RaceRules`. They are not nested, because earlier releases read them.
-    """
+    """What the next manager of this boot needs to keep to the same turns. The fields are those of `SharedLoadTracker`."""
 
     members: tuple[int, ...]
     snapshot: _LoadSnapshot | None
@@ -96,23 +91,23 @@ class RaceFacts(msgspec.Struct, frozen=True, kw_only=True):
     shared_loads: Mapping[str, NodeLoad] | None
     shared_race_times: RaceTimes | None
     begun_turns: Mapping[str, Turns]
-    has_older_version: bool
-    shares_fence_times: bool
-    has_former_turns: bool
-    has_paced_turns: bool = False
+    has_met_rival: bool = msgspec.field(name="shares_fence_times")
+    # Only a manager of 0.5.0 reads the rest, after a return to that release. These values select the present turns.
+    has_older_version: bool = False
+    has_former_turns: bool = False
+    has_paced_turns: bool = True
     has_plain_turns: bool = False
 
 
 class _LoadCounter:
     """The load of one node. It is kept per resource, so that a change to one resource does not require a full recount."""
 
-    def __init__(self, cib: Cib, node: str, has_former_turns: bool = False) -> None:
+    def __init__(self, cib: Cib, node: str) -> None:
         self._node = node
-        self._has_former_turns = has_former_turns
         self._load_by_resource: dict[str, NodeLoad] = {}
         self.load: NodeLoad = (0, 0, 0)
         for resource, is_promoted in started_resources(cib, node):
-            self._count(resource, (self._priority(cib, resource), int(is_promoted), 1))
+            self._count(resource, (resource_priority(cib, resource), int(is_promoted), 1))
 
     def __contains__(self, resource: str) -> bool:
         return resource in self._load_by_resource
@@ -122,11 +117,8 @@ class _LoadCounter:
         resource_state = service_state(history) if history is not None else ""
         self._count(
             resource,
-            (self._priority(cib, resource), int(resource_state == "promoted"), 1) if resource_state else (0, 0, 0),
+            (resource_priority(cib, resource), int(resource_state == "promoted"), 1) if resource_state else (0, 0, 0),
         )
-
-    def _priority(self, cib: Cib, resource: str) -> int:
-        return (former_loads.resource_priority if self._has_former_turns else resource_priority)(cib, resource)
 
     def _count(self, resource: str, resource_load: NodeLoad) -> None:
         previous_load = self._load_by_resource.pop(resource, (0, 0, 0))
@@ -191,8 +183,6 @@ class LoadTrackerView(Protocol):
 
     @property
     def lost_members(self) -> frozenset[int]: ...
-    @property
-    def rules(self) -> RaceRules: ...
     def facts(self) -> RaceFacts | None: ...
 
 
@@ -200,19 +190,12 @@ class LoadTrackerForRecorder(Protocol):
     """One part keeps the tracker in step with the log."""
 
     may_peer_be_fencing: bool
-    rules: RaceRules
+    has_met_rival: bool
 
     def enter_view(self, members: Collection[int]) -> None: ...
     def leave_view(self, is_acknowledged_by_all: Callable[[int], bool]) -> None: ...
     def on_entry_applied(self, entry: entries.Entry) -> None: ...
-    def record_loads(
-        self,
-        index: int,
-        state: ReplicatedState,
-        *,
-        include_store_load: bool = True,
-        race_times: RaceTimes | None = None,
-    ) -> None: ...
+    def record_loads(self, index: int, state: ReplicatedState, *, race_times: RaceTimes | None = None) -> None: ...
     def drop_outdated(self, is_acknowledged_by_all: Callable[[int], bool]) -> None: ...
 
 
@@ -232,8 +215,10 @@ class SharedLoadTracker:
         self.lost_members: frozenset[int] = frozenset()  # The ids of the members that were lost then.
         # The ids of all nodes that have shared a view (membership) with this process.
         self.seen_members: frozenset[int] = frozenset()
-        self.rules = RaceRules()  # Those of the last view that had another member.
-        self.may_peer_be_fencing = False  # Another member may have entered that view with a command under way.
+        # In this boot, the node has synchronized with a member that could fence it after a split. Until then, no
+        # heartbeat marks the start of a race, and there is no race that both nodes know of and a meeting could end.
+        self.has_met_rival = False
+        self.may_peer_be_fencing = False  # Another member may have entered the view with a command under way.
         self.begun_turns: dict[str, Turns] = {}  # By target: this partition's turns since the loss.
         self.has_unsaved_facts = False  # The result of `facts` may have changed.
         self._members: frozenset[int] = frozenset()
@@ -255,11 +240,8 @@ class SharedLoadTracker:
             shared_loads=self.shared_loads,
             shared_race_times=self.shared_race_times,
             begun_turns=self.begun_turns,
-            has_older_version=self.rules.has_older_version,
-            shares_fence_times=self.rules.shares_fence_times,
-            has_former_turns=self.rules.has_former_turns,
-            has_paced_turns=self.rules.has_paced_turns,
-            has_plain_turns=self.rules.has_plain_turns,
+            has_met_rival=self.has_met_rival,
+            has_plain_turns=self.has_met_rival,
         )
 
     def restore(self, facts: RaceFacts) -> None:
@@ -268,13 +250,7 @@ class SharedLoadTracker:
         self._snapshots.extend([facts.snapshot] if facts.snapshot else [])
         self.shared_loads, self.shared_race_times = facts.shared_loads, facts.shared_race_times
         self.begun_turns = dict(facts.begun_turns)
-        self.rules = RaceRules(
-            has_older_version=facts.has_older_version,
-            shares_fence_times=facts.shares_fence_times,
-            has_former_turns=facts.has_former_turns,
-            has_paced_turns=facts.has_paced_turns,
-            has_plain_turns=facts.has_plain_turns,
-        )
+        self.has_met_rival = facts.has_met_rival
 
     def on_turns_begun(self, target: str, turns: Turns) -> None:
         self.begun_turns[target] = turns
@@ -291,27 +267,17 @@ class SharedLoadTracker:
         elif not _keeps_histories(entry):
             self._counters.clear()
 
-    def record_loads(
-        self,
-        index: int,
-        state: ReplicatedState,
-        *,
-        include_store_load: bool = True,
-        race_times: RaceTimes | None = None,
-    ) -> None:
+    def record_loads(self, index: int, state: ReplicatedState, *, race_times: RaceTimes | None = None) -> None:
         """Record the load of each node after entry `index` of the view.
 
-        Everything is recounted unless `on_entry_applied` has reported what changed. `include_store_load` must be false
-        if any member's version does not count `store_load`.
+        Everything is recounted unless `on_entry_applied` has reported what changed.
         """
         version = state.cib.version
         cib_version = (version.admin_epoch, version.epoch, version.num_updates)
         if self._snapshots and cib_version == self._cib_version:
             return
         self._cib_version = cib_version
-        loads = self._loads(state)
-        if include_store_load:
-            loads = {name: _sum((node_load, store_load(state.cib, name))) for name, node_load in loads.items()}
+        loads = {name: _sum((load, store_load(state.cib, name))) for name, load in self._loads(state).items()}
         if not self._snapshots or (loads, race_times) != (self._snapshots[-1].loads, self._snapshots[-1].race_times):
             self.has_unsaved_facts |= not self._snapshots
             self._snapshots.append(_LoadSnapshot(index, loads, race_times))
@@ -327,8 +293,7 @@ class SharedLoadTracker:
                 counter.recount(cib, resource)
         remotes = remote_names(cib)
         self._counters = {
-            name: self._counters.get(name) or _LoadCounter(cib, name, self.rules.has_former_turns)
-            for name in (*state.nodes, *remotes)
+            name: self._counters.get(name) or _LoadCounter(cib, name) for name in (*state.nodes, *remotes)
         }
         loads = {}
         for name in state.nodes:

@@ -251,7 +251,7 @@ class Fencer(ManagerPart):
             case group.ViewChanged():
                 self._delays.on_view_changed(event, now)
                 for node in map(moment.name_of, sorted({*event.view.members} - {*event.view.transitional})):
-                    if self.load_tracker.rules.has_plain_turns:
+                    if self.load_tracker.has_met_rival:
                         self._execution.end_race(node)
                         self._requester.forget_failures(node)
             case group.LinkChanged() if event.link != group.FORWARDED_LINK:
@@ -377,7 +377,7 @@ class Fencer(ManagerPart):
         situation, observed_times = self._requester.situation, self._execution.observed_times
         if situation is None or not situation.synced or not observed_times:
             return
-        times = times_to_store(observed_times, state.cib) if self.load_tracker.rules.shares_fence_times else {}
+        times = times_to_store(observed_times, state.cib) if self.load_tracker.has_met_rival else {}
         if not times:
             observed_times.clear()
         elif situation.rights.may_write:

@@ -1,4 +1,4 @@
-"""The two partitions of a fence race, for the present rules and for the former ones."""
+"""The two partitions of a fence race."""
 
 from __future__ import annotations
 

@@ -39,7 +39,6 @@ from .device_times import is_passive
 from .execution import FenceExecution
 from .jobs import FenceJob
 from .plan import REASON_CHARS_MAX, FenceLevel, agent_failure_message, choose_executor, levels_for
-from .turns import Turns
 from .wall import WallTime
 
 TIMER = "fencing-evidence"
@@ -384,10 +383,10 @@ def _release_at(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext)
     if inquiry.silence:
         return inquiry.silence.timeout_at - DEVICE_RELEASE_NS
     turns = context.execution.turns_against(inquiry.target, inquiry.boot_id) if inquiry.job else None
-    if isinstance(turns, Turns):
-        earliest = max(now, context.execution.token_ends_at.get(inquiry.target, 0))
-        return turns.rival_opens_at(node, earliest) - DEVICE_RELEASE_NS
-    return None if turns is None else now
+    if turns is None:
+        return None
+    earliest = max(now, context.execution.token_ends_at.get(inquiry.target, 0))
+    return turns.rival_opens_at(node, earliest) - DEVICE_RELEASE_NS
 
 
 def _is_fenced(inquiry: Inquiry, context: EvidenceContext) -> bool:

@@ -74,8 +74,8 @@ def partition_weight(
     `shared_loads` has what each node ran at the time of the split. Other nodes are counted from the current state.
 
     For those other nodes, `include_store_load` also counts what their programs hold in quorate's two-node key-value
-    store. Set it only when an arbiter decides. In a fence race both partitions must compute the same weights, and older
-    quorate versions do not count the store.
+    store. Set it only when an arbiter decides. In a fence race both partitions must compute the same weights, so the
+    store counts only through `shared_loads`.
     """
     names = list(nodes)
     loads = [

@@ -12,13 +12,10 @@ from quorate.model.settings.token_beyond_pace import token_beyond_pace_ms
 
 from . import anchors
 from .device_times import PowerOffTime, agent_delay_ms, is_passive
-from .former.turns import FenceRaceTurns
 from .partitions import RacePartitions
 from .plan import FenceLevel
 from .race_times import RaceTimes, decisive_lead_ms, schedule_race, step_times
 from .turns import AgentRun, Turns
-
-AnyTurns = Turns | FenceRaceTurns
 
 
 def begin_turns(
@@ -28,7 +25,6 @@ def begin_turns(
     now: int,
     *,
     contact: tuple[int, int] | None = None,
-    token_ms: int = 0,
     is_first_attempt: bool = True,
     was_paused: bool = False,
 ) -> Turns:
@@ -48,7 +44,7 @@ def begin_turns(
     skips_turn = partitions.is_target_unseen or (counts_faults and partitions.is_faulty)
     beyond_pace_ns = token_beyond_pace_ms(times.token_ms) * MILLISECOND
     if contact is not None and schedule.is_anchored:
-        anchor = anchors.anchor_of(contact, times.token_ms or token_ms, is_favoured=is_favoured)
+        anchor = anchors.anchor_of(contact, times.token_ms, is_favoured=is_favoured)
         # A restarted engine has no anchor, and may have given its peer up without waiting for a token timeout.
         began_at = anchor or (now if is_favoured else now + beyond_pace_ns)
         skips_turn |= is_favoured and not anchor
@@ -86,7 +82,7 @@ def request_start(
 
 
 def has_room_for_retry(
-    turns: AnyTurns,
+    turns: Turns,
     device: FenceDevice,
     next_level: Sequence[FenceDevice],
     target: str,

@@ -11,9 +11,6 @@ from quorate.model.messages.protocol import FenceRacePrediction
 from quorate.model.options import ClusterOptions
 
 from . import race
-from .former import delay as former_delay
-from .former import faults as former_faults
-from .last_owners import LoadTrackerView
 from .race_delays import begin_turns
 from .race_times import RaceTimes, read_race_times
 
@@ -32,10 +29,10 @@ def longest_random_ms(times: RaceTimes) -> int:
 
 
 def predict_race(
-    state: ReplicatedState, nodes: tuple[str, ...], options: ClusterOptions, token_ms: int, tracker: LoadTrackerView
+    state: ReplicatedState, nodes: tuple[str, ...], options: ClusterOptions, token_ms: int, _tracker: object = None
 ) -> FenceRacePrediction | None:
     """Return when each of two nodes would send its first command, or None unless each has a device for the other."""
-    times = read_race_times(state.cib, options, token_ms, nodes, is_paced=tracker.rules.has_paced_turns)
+    times = read_race_times(state.cib, options, token_ms, nodes)
     devices = read_devices(state.cib)
     if not all(
         ways_to_fence(
@@ -45,20 +42,15 @@ def predict_race(
     ):
         return None
     weights = {node: race.partition_weight(state, [node], include_store_load=True) for node in nodes}
-    waits_ms, has_turns = {}, times.configured_delay_ms != 0
+    waits_ms = {}
     for node, peer in (nodes, nodes[::-1]):
         partitions = race.RacePartitions(
             local_nodes=(node,),
             other_nodes=(peer,),
             is_heavier=weights[node] > weights[peer],
-            is_faulty=former_faults.has_reported_fault(state.cib, node) and not tracker.rules.has_plain_turns,
+            is_faulty=False,
         )
-        if tracker.rules.has_former_turns:
-            position = former_delay.race_position(state, partitions, options, token_ms, tracker.rules)
-            has_turns = position is not None
-            waits_ms[node] = times.lead_in_ms(peer) + (0 if position is None else position.first_delay_ms)
-        else:
-            waits_ms[node] = first_command_ms(times, partitions, peer)
+        waits_ms[node] = first_command_ms(times, partitions, peer)
     first, second = sorted(nodes, key=waits_ms.__getitem__)
     return FenceRacePrediction(
         first=first,
@@ -66,5 +58,5 @@ def predict_race(
         second=second,
         second_after_ms=waits_ms[second],
         random_ms=longest_random_ms(times),
-        has_turns=has_turns,
+        has_turns=times.configured_delay_ms != 0,
     )

@@ -63,7 +63,7 @@ class RaceTimes(msgspec.Struct, frozen=True, kw_only=True):
     steps_by_target: Mapping[str, tuple[StepTimes, ...]]
     power_off_times: Mapping[str, PowerOffTime]  # By device, disabled ones included.
     can_anchor: bool
-    token_ms: int = 0  # The agreed token timeout. It is 0 before `entries.PATIENCE`, when `skew_ms` covers all of it.
+    token_ms: int = 0  # The agreed token timeout. Stored data may lack it, and `skew_ms` then covers all of it.
 
     @property
     def later_extension_ms(self) -> int:
@@ -154,15 +154,13 @@ class RaceSchedule(msgspec.Struct, frozen=True, kw_only=True):
         return waits_ms - self.times.lead_in_ms(target) + max(sum(device_ms), max(device_ms) + RETRIES_MS)
 
 
-def read_race_times(
-    cib: Cib, options: ClusterOptions, token_ms: int, nodes: Collection[str], *, is_paced: bool = True
-) -> RaceTimes:
-    """Return the times of a race. `is_paced` says that all members know `entries.PATIENCE`.
+def read_race_times(cib: Cib, options: ClusterOptions, token_ms: int, nodes: Collection[str]) -> RaceTimes:
+    """Return the times of a race. `token_ms` counts only if the configuration has no agreed token timeout.
 
-    The token timeout then comes from the configuration too, because nodes change their own at different moments.
+    The agreed one comes first, because nodes change their own at different moments.
     """
-    agreed_token_ms = (_agreed_token_ms(cib) or token_ms) if is_paced else 0
-    unit_ms = pace_ms(agreed_token_ms) or token_ms
+    agreed_token_ms = _agreed_token_ms(cib) or token_ms
+    unit_ms = pace_ms(agreed_token_ms)
     # In a pair, the parameters of a device are those with which the target's peer executes it.
     peers = dict(zip(nodes, reversed(list(nodes)), strict=True)) if len(nodes) == 2 else {}
     devices_by_target = {node: read_devices(cib, peers.get(node)) for node in nodes}

@@ -26,15 +26,15 @@ from .device_times import is_passive
 from .plan import FenceStep, RebootSplit
 
 
-def choose_reboot_split(target: str, state: ReplicatedState, *, has_node: bool) -> RebootSplit:
+def choose_reboot_split(target: str, state: ReplicatedState, *, is_target_verified: bool) -> RebootSplit:
     """Return which devices get `off` and `on`. The `on` of a member waits until it has left the view.
 
-    `has_node` says that the device is known to control the node. The BMC of a dead, replaced machine would confirm
-    every `off`, but no `reboot`.
+    `is_target_verified` says that the device is known to control the node. The BMC of a dead, replaced machine
+    would confirm every `off`, but no `reboot`.
     """
     if state.presence(target) is Presence.ONLINE and state.record(target).id:
         return RebootSplit.IF_POSSIBLE if _has_failed_since_boot(target, state) else RebootSplit.IF_EQUIVALENT
-    return RebootSplit.IF_EQUIVALENT if has_node else RebootSplit.NEVER
+    return RebootSplit.IF_EQUIVALENT if is_target_verified else RebootSplit.NEVER
 
 
 def _has_failed_since_boot(target: str, state: ReplicatedState) -> bool:

@@ -1,7 +1,7 @@
 """Chooses the delay of each fencing request, so that two partitions do not fence each other at once.
 
 `race` decides whether there is a race, and `race_delays` computes the turns. This module remembers what they need to
-know about the split, and chooses between them and the rules of a peer that has not been upgraded (`former`).
+know about the split.
 """
 
 from __future__ import annotations
@@ -23,9 +23,6 @@ from quorate.model.options import ClusterOptions
 from . import anchors, race
 from .due_requests import PendingFenceRequest
 from .execution import FenceExecution
-from .former import faults as former_faults
-from .former import requests as former_requests
-from .former.turns import FenceRaceTurns
 from .last_owners import SharedLoadTracker
 from .plan import FenceLevel
 from .race_delays import begin_turns, request_start
@@ -66,11 +63,7 @@ class RequestDelays:
     def race_times(self, state: ReplicatedState) -> RaceTimes:
         """Return the times of a fence race: those from before the split, if this manager has seen one."""
         return self._load_tracker.shared_race_times or read_race_times(
-            state.cib,
-            self._options(state),
-            self.token_ms,
-            state.nodes,
-            is_paced=self._load_tracker.rules.has_paced_turns,
+            state.cib, self._options(state), self.token_ms, state.nodes
         )
 
     def fencing_delay_ms(
@@ -94,29 +87,13 @@ class RequestDelays:
         turns = self._execution.turns_against(target, boot_id) if attempt > 1 else None
         self._execution.turns_by_target.pop(target, None)
         tracker = self._load_tracker
-        contact = self._last_contacts.get(race.node_id(state, target)) if tracker.rules.shares_fence_times else None
-        if contact and tracker.rules.has_plain_turns:
+        contact = self._last_contacts.get(race.node_id(state, target)) if tracker.has_met_rival else None
+        if contact:
             contact = anchors.contact_after_meeting(contact, self._met_at, self.token_ms)
-        is_faulty = self._has_own_fault(situation.node, state, now)
+        is_faulty = self._carrier.is_unplugged(now)
         partitions = race.race_partitions(state, situation, target, is_faulty, tracker)
         if partitions is None:
             return due_request.delay_ms
-        if isinstance(turns, FenceRaceTurns) or (turns is None and self._load_tracker.rules.has_former_turns):
-            turns, delay_ms = former_requests.turns_and_delay(
-                due_request,
-                turns,
-                partitions,
-                contact,
-                attempt,
-                now,
-                state,
-                self._options(state),
-                self.token_ms,
-                tracker.rules,
-            )
-            if turns is not None:
-                self._execution.turns_by_target[target] = turns
-            return delay_ms
         earliest, inherited_turns = now, self._load_tracker.begun_turns.get(target)
         if turns is None and inherited_turns and partitions.is_target_unseen:
             turns = msgspec.structs.replace(inherited_turns, boot_id=boot_id)
@@ -130,7 +107,6 @@ class RequestDelays:
                 boot_id,
                 now,
                 contact=contact,
-                token_ms=self.token_ms,
                 is_first_attempt=attempt == 1,
                 was_paused=self._view_changed_at < self._late_until,
             )
@@ -138,19 +114,12 @@ class RequestDelays:
         elif partitions.is_target_unseen or (partitions.is_faulty and not turns.schedule.is_set_by_devices):
             earliest = max(now, last_failed_at + turns.skipped_ns())
         self._execution.turns_by_target[target] = turns
-        if (
-            tracker.may_peer_be_fencing
-        ):  # A split has healed for a moment, and a command of the last race may still act.
+        # A split has healed for a moment, and a command of the last race may still act.
+        if tracker.may_peer_be_fencing:
             earliest = max(earliest, self._met_at + turns.schedule.command_ms(situation.node) * MILLISECOND)
         options = self._options(state)
         starts_at = request_start(turns, levels, target, state.cib, options, earliest, is_first_attempt=attempt == 1)
         return -((now - starts_at) // MILLISECOND)
-
-    def _has_own_fault(self, node: str, state: ReplicatedState, now: int) -> bool:
-        """Return whether this node should lose a race, because it is unplugged."""
-        if self._load_tracker.rules.has_plain_turns:
-            return self._carrier.is_unplugged(now)
-        return former_faults.has_own_fault(node, self._carrier, state.cib, now)
 
     def _options(self, state: ReplicatedState) -> ClusterOptions:
         return options_at(state.cib, self._wall.local_time)

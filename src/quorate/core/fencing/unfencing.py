@@ -1,7 +1,7 @@
 """Decides whether a node may run `on` now. Unfencing opens a storage fence, so it is never done on a guess.
 
 `plan` chooses the devices and the executor. The executor checks that choice against its own metadata, because the
-requesting node may lack the agent, or run an earlier release.
+requesting node may lack the agent.
 
 Fabric fencing leaves its target running, so both halves of a split can fence each other and then unfence themselves.
 Such an unfencing therefore ends by fencing the other half, its *rivals*, again. Services are stopped before an unfencing

@@ -31,7 +31,7 @@ from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.fencings import WATCHDOG_DEVICE as WATCHDOG_DEVICE
 
-# The devices of a request that orders a member to reset. A target of any release obeys the first.
+# The devices of a request that orders a member to reset. The target obeys the first.
 RESET_ORDER = (WATCHDOG_DEVICE, SELF_FENCING_DEVICE)
 _ORDER_OPTION = "orders-reset"
 # The transient attribute of a node whose watchdog could not be armed. It is used for nodes that state no promise of

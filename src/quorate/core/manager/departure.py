@@ -314,7 +314,7 @@ class NodeDeparture(ManagerPart):
         )
 
     def _leave_with_consent(self, now: int) -> None:
-        awaited_members = self._consent.awaited_members(now)
+        awaited_members = self._consent.awaited_members()
         if not awaited_members:
             self._leave(now)
         elif not self._has_reported_wait and self._cluster.node not in awaited_members:

@@ -27,7 +27,6 @@ from quorate.model.ids import MILLISECOND, SECOND
 
 from .cluster import ClusterView
 from .feeder_terms import FeederLinkView
-from .former import leaving as former_leaving
 from .own_promise import RETRY_NS, OwnPromiseForDeparture
 
 CONSENT_TIMER = "node-departure-consent"
@@ -105,13 +104,11 @@ class LeaveConsent:
             case ev.EntryLost(entry=entries.LeaveConsented()):
                 self._sent_index, self._retry_at = 0, now + RETRY_NS
 
-    def awaited_members(self, now: int) -> tuple[str, ...]:
+    def awaited_members(self) -> tuple[str, ...]:
         """Return the members for which this node must stay, now that it has been let go."""
         cluster, members = self._cluster, _members(self._cluster)
         if not cluster.situation.needed_leaving_nodes or members == (cluster.node,):
             return ()
-        if cluster.log.members_older_than(entries.WATCHDOGS):
-            return former_leaving.awaited_members(members, self._leaving_since, now, loses_quorum=self._loses_quorum())
         # This node awaits its own consent too, so that all leaving nodes go at the same entry.
         return tuple(name for name in members if self._consent_indexes.get(name, 0) < self._needed_index)
 
@@ -120,14 +117,9 @@ class LeaveConsent:
         cluster = self._cluster
         if _members(cluster) == (cluster.node,):
             return []
-        outputs: list[ManagerOutput] = []
         if self._leaving_nodes != cluster.situation.needed_leaving_nodes:
             self._leaving_nodes, self._leaving_since = cluster.situation.needed_leaving_nodes, now
             self._standstill_since = None
-        if cluster.log.members_older_than(entries.WATCHDOGS):
-            if self._loses_quorum() and not self._is_safe_without_votes():
-                outputs += self._own_promise.withdraw_for_quorum_loss(now)
-            return [*outputs, *self._wake_at(former_leaving.stays_until(self._leaving_since), now)]
         if self._sent_index >= self._needed_index or now < self._retry_at:
             return self._wake_at(self._retry_at, now)
         if not self._is_safe_without_votes():

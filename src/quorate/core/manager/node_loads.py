@@ -7,10 +7,8 @@ from collections.abc import Sequence
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.fencing.last_owners import LoadTrackerForRecorder
-from quorate.core.fencing.race_rules import choose_race_rules
 from quorate.core.fencing.race_times import RaceTimes, read_race_times
 from quorate.core.parts import ClusterEventContext, ManagerPart
-from quorate.model import entries
 from quorate.model.engine import group
 
 from .cluster import ClusterView
@@ -53,7 +51,7 @@ class NodeLoadRecorder(ManagerPart):
             and (cluster.electorate.allows_dual_quorum or cluster.options.effective_no_quorum_policy == "ignore")
         ):
             if len(replica.hellos) > 1:  # `hellos` has one item for each current member
-                self._last_owners.rules = choose_race_rules(replica.members_older_than)
+                self._last_owners.has_met_rival = True
                 self._last_owners.may_peer_be_fencing &= any(
                     key.startswith("fence:")
                     for hello in replica.hellos.values()
@@ -61,22 +59,15 @@ class NodeLoadRecorder(ManagerPart):
                     if hello.node != cluster.node
                 )
             self._last_owners.record_loads(
-                # The two-node key-value store counts as load only if every member's release supports that (`WON_KEYS`).
-                replica.applied_index,
-                cluster.state,
-                include_store_load=not replica.members_older_than(entries.WON_KEYS),
-                race_times=self._current_race_times(replica.epoch),
+                replica.applied_index, cluster.state, race_times=self._current_race_times(replica.epoch)
             )
             self._last_owners.drop_outdated(replica.have_all_received)
 
     def _current_race_times(self, log_epoch: int) -> RaceTimes | None:
         """Return the times of a fence race. They are read again in each view and after each change of the configuration."""
         cluster, cib = self._cluster, self._cluster.state.cib
-        is_paced = self._last_owners.rules.has_paced_turns
-        key = (log_epoch, is_paced, self.token_ms, cib.configuration_changes, cluster.options.priority_fencing_delay_ms)
+        key = (log_epoch, self.token_ms, cib.configuration_changes, cluster.options.priority_fencing_delay_ms)
         if key != self._race_times_key:
             self._race_times_key = key
-            self._race_times = read_race_times(
-                cib, cluster.options, self.token_ms, cluster.electorate.votes, is_paced=is_paced
-            )
+            self._race_times = read_race_times(cib, cluster.options, self.token_ms, cluster.electorate.votes)
         return self._race_times

@@ -23,7 +23,6 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from quorate.core.controller.slots import ActionSlots
-from quorate.core.fencing.race_rules import RaceRules
 from quorate.core.manager import Manager
 
 # The tags of classes, events and methods that no longer exist. A replay skips a retired event. A value of a retired
@@ -32,10 +31,12 @@ from quorate.core.manager import Manager
 RETIRED_TAGS: set[str] = {
     "disk-prober",
     "executor.log",
+    "fencing-turns",
     "had-quorum",
     "incident-run-period",
     "own-links",
     "power-inquiry",
+    "race-rules",
     "self-fence",
     "split-risk",
     "split-risk-reporter",
@@ -58,13 +59,21 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "flight": ("adopted",),
     "habit": ("first",),
     "incident-availability-tracker": ("_open_periods", "run_periods"),
+    "last-owners": (
+        "has_earlier_release",
+        "has_former_turns",
+        "has_older_version",
+        "has_paced_turns",
+        "has_plain_turns",
+        "shares_fence_times",
+    ),
+    "last-owners-count": ("_has_former_turns",),
     "power-evidence": ("_effects", "_inquiries"),
     "promise-records": ("_leaving_members",),
     "restart-patience": ("_cluster",),
     "situation": ("unrivalled",),
     "transition": ("_load", "_node_limit"),
     "waiting-for": ("_engine_restarts", "_patience", "_rest_of_token"),
-    "fencing-turns": ("clear_until", "free_retry_until"),
 }
 
 
@@ -80,17 +89,15 @@ def _recount_slots(transition: Any, manager: Manager) -> object:
     return transition._slots
 
 
-def _gather_race_rules(tracker: Any, manager: Manager) -> object:
-    """Return the rules of a tracker that had an attribute for each. A release without an attribute had the former rule."""
-    flags = {name: vars(tracker).pop(name) for name in RaceRules.__struct_fields__ if name in vars(tracker)}
-    return RaceRules(**{"has_former_turns": True, "has_paced_turns": False, **flags})
+def _has_met_rival(tracker: Any, manager: Manager) -> bool:
+    """Return whether a tracker that did not note it has recorded the loads of a view with another member."""
+    return tracker.shared_loads is not None or (bool(tracker._snapshots) and len(tracker._members) > 1)
 
 
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
 ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
     "awaiting-metadata": {"_log": lambda waiting, manager: manager.executor._result_log.log_result},
-    "last-owners": {"rules": _gather_race_rules},
-    "last-owners-count": {"_has_former_turns": lambda counter, manager: True},
+    "last-owners": {"has_met_rival": _has_met_rival},
     "manager": {"_marks_survivor": lambda owner, manager: False, "_skips_idle_parts": lambda owner, manager: False},
     "replication": {
         "has_assumed_promises": lambda replica, manager: manager.promise_records.has_assumed_promises,
@@ -265,7 +272,7 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "last-man-standing": {"_away_since": "_offline_since"},
     "last-owners": {
         "_counted": "_counters", "_counted_at": "_counted_at_change", "_heard": "_changed_resources",
-        "_seen": "_cib_version", "_steps": "_snapshots", "has_earlier_release": "has_older_version",
+        "_seen": "_cib_version", "_steps": "_snapshots",
         "met": "seen_members", "parted": "lost_members", "shared": "shared_loads",
     },
     "last-owners-count": {"_shares": "_load_by_resource"},

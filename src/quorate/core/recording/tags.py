@@ -78,7 +78,6 @@ from quorate.core.fencing import (
     observations,
     plan,
     power_evidence,
-    race_rules,
     race_times,
     request_delays,
     requester,
@@ -88,7 +87,6 @@ from quorate.core.fencing import (
 from quorate.core.fencing import expiry as fencing_expiry
 from quorate.core.fencing import machine as fencing_machine
 from quorate.core.fencing import metadata as fencing_metadata
-from quorate.core.fencing.former import turns as former_turns
 from quorate.core.incidents import availability as incidents_availability
 from quorate.core.incidents import changes as incidents_changes
 from quorate.core.incidents import configuration as incidents_configuration
@@ -374,7 +372,6 @@ CLASSES: dict[str, type] = {
     "fence-state": state.FenceState,
     "fence-step": plan.FenceStep,
     "fencer": fencing_machine.Fencer,
-    "fencing-turns": former_turns.FenceRaceTurns,
     "file-place": agents_waits.FileSystem,
     "file-read": ev.SettingsFileChanged,
     "firing": firing.ActionDispatcher,
@@ -535,7 +532,6 @@ CLASSES: dict[str, type] = {
     "queued": alerts.AlertQueued,
     "quorum": settings_parts.Quorum,
     "race-facts": last_owners.RaceFacts,
-    "race-rules": race_rules.RaceRules,
     "race-schedule": race_times.RaceSchedule,
     "race-step-times": race_times.StepTimes,
     "race-times": race_times.RaceTimes,

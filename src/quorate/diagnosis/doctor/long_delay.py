@@ -48,10 +48,6 @@ def long_delay_finding(
     if delay_causes and wait_ms + random_ms > LONG_DELAY_MS:
         remedies.append(_delay_remedy(times, devices, advised_s))
     other_causes = list(_other_causes(times))
-    status = facts.present_status
-    if status is not None and (prediction := status.fence_race) and prediction.second_after_ms > wait_ms:
-        wait_ms = prediction.second_after_ms
-        other_causes.append((say("delay.by-release"), (say("delay.upgrade"), ())))
     if wait_ms + random_ms <= LONG_DELAY_MS:
         return None
     causes += [cause for cause, _ in other_causes]

@@ -20,9 +20,9 @@ from quorate.model.words import LocalizedError
 
 DIRECTORY = "recording"  # in the state directory
 FILE_NAME = lazy_pattern(r"(\d{8})\.rec")
-FORMAT = 8
-# Format 1 names classes and fields differently. Formats 3 to 8 each add classes or events.
-READABLE_FORMATS = (1, 2, 3, 4, 5, 6, 7, FORMAT)
+FORMAT = 9
+# Format 1 names classes and fields differently. Formats 3 to 9 each add or move classes or events.
+READABLE_FORMATS = (1, 2, 3, 4, 5, 6, 7, 8, FORMAT)
 FRAME_BYTES_MAX = 256 * 1024 * 1024  # after decompression
 _MAGIC = b"quorate recording "
 _FRAME_HEADER = struct.Struct(">II")  # payload length, payload checksum

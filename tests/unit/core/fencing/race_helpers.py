@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.core.fencing.former.faults import FAULTY_LINKS_ATTRIBUTE
+from quorate.core import events as ev
 from quorate.model.cib import status
-from quorate.model.cib.private import set_private_attribute
 from quorate.model.entries import ActionResult
 from tests.build import device
 from tests.entries import make_result
@@ -56,9 +55,9 @@ def half(
     return rig
 
 
-def report_fault(rig: ControllerRig, node: str) -> None:
-    """Record a link fault as 0.3.0 does."""
-    set_private_attribute(rig.state.cib, node, FAULTY_LINKS_ATTRIBUTE, "net0")
+def unplug(rig: ControllerRig) -> None:
+    """Let the node's client NIC lose its carrier."""
+    rig.fencer.carrier.on_nics_changed(ev.ClientCarrierChanged(has_carrier=False))
 
 
 def first_shot_ms(rig: ControllerRig) -> int:

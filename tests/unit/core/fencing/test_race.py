@@ -10,7 +10,6 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import race
 from quorate.core.fencing.last_owners import SharedLoadTracker
-from quorate.core.fencing.race_rules import RaceRules
 from quorate.core.replication.apply import increment_num_updates
 from quorate.model.cib import status
 from quorate.model.cib.private import set_private_attribute
@@ -21,7 +20,7 @@ from tests.build import device, meta
 from tests.unit.core.controller.rig import ControllerRig, cib_with, operation, synapse
 
 from .fencer_helpers import want
-from .race_helpers import HEAD_START_MS, first_shot_ms, half, report_fault, started
+from .race_helpers import HEAD_START_MS, first_shot_ms, half, started, unplug
 
 APART_MS = 11_500  # The least time between the commands of the two nodes: a power-off and 1.5 token timeouts.
 
@@ -84,12 +83,6 @@ def test_a_third_node_that_was_already_offline_counts_for_neither_partition() ->
     assert waits == [False, True]
 
 
-def test_against_an_earlier_release_the_delay_is_the_one_that_it_knows() -> None:
-    rig = half("n2")
-    rig.fencer.load_tracker.rules = RaceRules(has_older_version=True, has_former_turns=True)
-    assert first_shot_ms(rig) == 7_000
-
-
 def shots_ms(rig: ControllerRig, fails_after_ms: int) -> list[int]:
     """Return the times of all fencing commands within three minutes, if each command fails after `fails_after_ms`."""
     orders: dict[str, int] = {}
@@ -122,7 +115,7 @@ def test_while_the_device_fails_the_sides_take_turns(
     for node, after_ms in zip(("n1", "n2"), fails_after_ms, strict=True):
         rig = half(node, second_device=has_levels)
         if node == ill:
-            report_fault(rig, node)
+            unplug(rig)
         command_times.append(shots_ms(rig, after_ms))
     assert min(map(len, command_times)) > 1
     assert min(abs(mine - other) for mine in command_times[0] for other in command_times[1]) >= APART_MS - 50, (
@@ -144,7 +137,7 @@ def test_the_serving_node_uses_each_of_its_turns() -> None:
 
 def test_a_standby_with_a_fault_of_its_own_tries_once_a_minute() -> None:
     rig = half("n2")
-    report_fault(rig, "n2")
+    unplug(rig)
     turns = sorted({at // HEAD_START_MS for at in shots_ms(rig, 250)})
     assert turns[0] == 3 and turns[1] - turns[0] >= 4
 
@@ -152,7 +145,7 @@ def test_a_standby_with_a_fault_of_its_own_tries_once_a_minute() -> None:
 def test_a_node_that_waits_for_a_later_turn_notices_that_the_target_is_off() -> None:
     """The serving node lost power while the device was out of order, and a direct cable lost its carrier with it."""
     rig = half("n2")
-    report_fault(rig, "n2")
+    unplug(rig)
     first_shot_ms(rig)
     while "fencing-failed" not in rig.codes():
         rig.agent_exits(rc=1)
@@ -189,13 +182,8 @@ def test_what_one_side_did_before_it_noticed_the_loss_does_not_count() -> None:
     assert command_times == {"n1": 0, "n2": HEAD_START_MS}
 
 
-@pytest.mark.parametrize(
-    ("is_new", "shots"), [(True, {"n1": HEAD_START_MS, "n2": 0}), (False, {"n1": 0, "n2": HEAD_START_MS})]
-)
-def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: bool, shots: dict[str, int]) -> None:
-    """n1 runs a cluster service, and n2 holds the key of Patroni's primary. A member of an earlier release does not
-    count the key.
-    """
+def test_the_node_of_a_primary_in_the_store_is_first() -> None:
+    """n1 runs a cluster service, and n2 holds the key of Patroni's primary."""
     command_times = {}
     for node in ("n1", "n2"):
         rig = half(node, "n1")
@@ -204,13 +192,13 @@ def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: 
         serving.enter_view((1, 2))
         set_private_attribute(rig.state.cib, "n2", won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(won_keys=1)))
         increment_num_updates(rig.state)
-        serving.record_loads(10, rig.state, include_store_load=is_new)
+        serving.record_loads(10, rig.state)
         serving.leave_view(lambda index: True)
         serving.enter_view((1,) if node == "n1" else (2,))
         rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
         rig.situation()
         command_times[node] = first_shot_ms(rig)
-    assert command_times == shots
+    assert command_times == {"n1": HEAD_START_MS, "n2": 0}
 
 
 def test_the_load_that_all_have_confirmed_counts_until_a_node_joins() -> None:
@@ -235,7 +223,7 @@ def test_whoever_is_ill_the_shots_are_a_head_start_apart() -> None:
     def shot(node: str, is_ill: bool) -> int:
         rig = half(node)
         if is_ill:
-            report_fault(rig, node)
+            unplug(rig)
         return first_shot_ms(rig)
 
     times = {(node, is_ill): shot(node, is_ill) for node in ("n1", "n2") for is_ill in (True, False)}
@@ -265,6 +253,7 @@ def test_a_target_without_power_cannot_fence_and_is_not_waited_for(rc: int, wait
 
 def test_a_node_whose_own_links_cannot_send_is_last_even_if_it_serves() -> None:
     rig = half("n1")
+    rig.fencer.carrier.network_links = ("net0",)
     rig.fencer.carrier.on_send_error("net0", rig.moment.now)
     assert first_shot_ms(rig) > first_shot_ms(half("n2"))
     rig = half("n1")
@@ -421,17 +410,15 @@ def test_what_runs_in_a_guest_counts_for_the_node_that_has_the_guest(connected: 
     assert command_times == {connected: 0, "n1" if connected == "n2" else "n2": HEAD_START_MS}
 
 
-@pytest.mark.parametrize(("has_former_turns", "priority"), [(False, 7), (True, 0)])
-def test_the_priority_of_a_template_counts_once_both_nodes_are_upgraded(has_former_turns: bool, priority: int) -> None:
+def test_the_priority_of_a_template_counts() -> None:
     template = f'<template id="t" class="ocf" provider="heartbeat" type="Dummy">{meta("t", priority=7)}</template>'
     rig = ControllerRig(cib_with(resources=template + '<primitive id="db" template="t"/>'))
     started(rig, "n1", "db")
     tracker = SharedLoadTracker()
-    tracker.rules = RaceRules(has_former_turns=has_former_turns)
     tracker.enter_view((1, 2))
     tracker.record_loads(1, rig.state)
     tracker.enter_view((1,))
-    assert tracker.shared_loads["n1"] == (priority, 0, 1)
+    assert tracker.shared_loads["n1"] == (7, 0, 1)
 
 
 def test_a_job_that_has_acted_does_not_outlive_a_meeting_that_was_too_short_to_synchronize() -> None:

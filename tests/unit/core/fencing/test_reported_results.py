@@ -59,3 +59,15 @@ def test_a_fencing_that_is_called_off_has_not_failed(code: str, is_obsolete: boo
     listed, cancelled = fence_records(rig.state), cancelled_fence_records(rig.state)
     assert [record.state for record in (*listed, *cancelled)] == [state]
     assert bool(cancelled) == (state == "cancelled")
+
+
+def test_the_duration_of_a_device_is_measured_by_the_clock_of_the_executor() -> None:
+    """Neither the preceding delay nor the offset between two clocks affects the measurement."""
+    rig = rig_with()
+    lost(rig)
+    want(rig, delay_ms=3_000)
+    rig.wait(3_000)
+    rig.wait(250)
+    rig.agent_exits(rc=0)
+    (result,) = results(rig)
+    assert result.took_ms == 250

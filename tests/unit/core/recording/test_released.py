@@ -22,6 +22,7 @@ WITH_ARBITER = Path(__file__).with_name("checkpoint-14befdf9.gz")
 RELEASED = msgspec.json.decode(
     lzma.decompress(Path(__file__).with_name("decisions-f90bde2e.xz").read_bytes()), type=dict[str, list[list[str]]]
 )
+IN_RACE = "pause after a failed fencing"
 NEW_REPORT = "report notice promise-changed"
 RENEWAL = "arbiter office renew"  # A grant that backs a promise is renewed more often, so at different events.
 # Where this release deliberately decides differently: the wait, the number of the event, and the decision.
@@ -34,21 +35,11 @@ CHANGED = {
     ("quorum regained", 98): ["report notice arbiter-says", "submit arbiter"],
     # A device that the rival may need is not asked, so the recorded answer is ignored (`core/fencing/power_evidence`).
     **{("head start", number): [] for number in (0, 1)},
-    **{("pause after a failed fencing", number): ["report notice fencing-begun"] for number in (5, 59)},
     # The agent that still waits for its device is killed when the node has rejoined (`core/fencing/withdrawal`).
     ("rejoin", 26): ["report notice fencing-withdrawn", "KillAgent", *RELEASED["rejoin"][26]],
-    # A retry that would reach into the other node's turn is left out (`core/fencing/turns`).
-    ("pause after a failed fencing", 43): ["report warning fencing-step-failed", "submit fenced"],
-    ("pause after a failed fencing", 48): [],
     # A change that waits for an operator, or for a fencing that has failed, is refused at once (`fencing_repairs`).
     ("takeover delay", 70): ["Answer", "Answer"],
     **{("takeover delay", number): ["Answer"] for number in (75, 102, 105, 119)},
-    **{("pause after a failed fencing", number): ["Answer"] for number in (0, 23, 33, 71, 74, 88)},
-    **{("pause after a failed fencing", number): [] for number in (27, 96, 107)},
-    ("pause after a failed fencing", 91): [
-        decision for decision in RELEASED["pause after a failed fencing"][91] if decision != "submit change"
-    ],
-    ("pause after a failed fencing", 106): ["submit ack"],
 }
 
 
@@ -71,7 +62,13 @@ def test_a_released_manager_with_an_arbiter_is_restored_and_continues() -> None:
     assert arbitration.on_timer(line.next_request_at + 1)
 
 
-@pytest.mark.parametrize("wait", IN_WAITS)
+def test_a_released_manager_continues_a_fence_race_whose_turns_are_retired() -> None:
+    """The rules of that race no longer exist, so the decisions differ. But the fencing goes on."""
+    decisions = [decision for decisions in play(IN_RACE) for decision in decisions]
+    assert "submit fence" in decisions and "report notice fencing-begun" in decisions
+
+
+@pytest.mark.parametrize("wait", [wait for wait in IN_WAITS if wait != IN_RACE])
 def test_a_released_manager_continues_from_within_a_wait_with_equal_decisions(wait: str) -> None:
     decided, released = play(wait), RELEASED[wait]
     assert sum(map(len, released)) >= 20

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from importlib import import_module
 from pathlib import Path
 
 import msgspec
@@ -12,7 +11,6 @@ from quorate.core import events as ev
 from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
-from tests.simulation.race_sites import release
 
 from .sessions_helpers import connected
 
@@ -69,10 +67,9 @@ def test_a_failure_with_an_event_is_logged_once(host_knows_events: bool, monkeyp
     assert [rc for _, _, rc, _ in near.results()] == [0, 0, 7]
 
 
-def test_release_0_3_0_ignores_may_take_over_and_never_claims_it():
-    if not release.unpack_release():
-        pytest.skip(release.MISSING)
-    released = import_module(f"{release.PACKAGE}.model.messages.remote")
+def test_a_host_that_does_not_state_may_take_over_never_claims_it():
     begin = remote.Begin(version=1, host="n1", token=5, start_kind=remote.SessionStartKind.START, may_take_over=True)
-    received = released.decode_to_remote(remote.encode(begin))
-    assert remote.decode_to_remote(released.encode(received)) == msgspec.structs.replace(begin, may_take_over=False)
+    fields = msgspec.msgpack.decode(remote.encode(begin))
+    del fields["may_take_over"]
+    received = remote.decode_to_remote(msgspec.msgpack.encode(fields))
+    assert received == msgspec.structs.replace(begin, may_take_over=False)

@@ -17,7 +17,6 @@ SENTENCES: Mapping[str, str] = {
     "by-token": "令牌超时使其增加 {added_ms:seconds}",
     "by-link": "{node} 报告了链路故障，因此跳过一轮",
     "by-health": "{node} 的健康属性为红色，因此跳过一轮",
-    "by-release": "两个节点仍在使用旧版本的延迟",
     "measure": (
         "请测试每个设备的用时（`stonith_admin --reboot NODE`），"
         "并将 priority-fencing-delay 设为最长用时的 {factor} 倍再加 {margin_ms:seconds}。"
@@ -30,6 +29,5 @@ SENTENCES: Mapping[str, str] = {
     "shorten-token": "如果节点和网络从不停顿这么久，请缩短令牌超时",
     "repair-link": "请修复该链路",
     "repair-node": "请修复 {node} 的健康代理报告的问题",
-    "upgrade": "请完成两个节点的升级",
     "third-vote": "有了第三票（例如仲裁器），节点就不需要隔离延迟",
 }

@@ -18,7 +18,6 @@ SENTENCES: Mapping[str, str] = {
     "by-token": "the token timeout adds {added_ms:seconds}",
     "by-link": "{node} has reported a link fault, so it skips a turn",
     "by-health": "{node} has a red health attribute, so it skips a turn",
-    "by-release": "the pair still uses the delay of an earlier release",
     # The remedies.
     "measure": (
         "Test how long each device needs (`stonith_admin --reboot NODE`), and set priority-fencing-delay to {factor} "
@@ -31,6 +30,5 @@ SENTENCES: Mapping[str, str] = {
     "shorten-token": "Lower the token timeout if the nodes and their network never pause for that long",
     "repair-link": "Repair the link",
     "repair-node": "Repair what the health agent of {node} reports",
-    "upgrade": "Finish the upgrade of both nodes",
     "third-vote": "With a third vote, such as an arbiter's, the nodes need no fencing delay",
 }
