@@ -1,4 +1,4 @@
-"""Runs nodes of the last release in a simulated cluster. That release's own code is imported under another name."""
+"""Runs nodes of an earlier release in a simulated cluster. That release's own code is imported under another name."""
 
 from __future__ import annotations
 
@@ -24,20 +24,25 @@ PACKAGE = "quorate_released"
 MISSING = f"the history of this checkout has no commit {LAST_RELEASE}: git fetch --unshallow"
 
 
-@functools.cache
-def unpack_release():
+def unpack_release(commit=LAST_RELEASE):
     """Make the release importable, and return its temporary directory. Return None if the history lacks it."""
-    command = ["git", "-C", str(REPO_ROOT), "archive", f"{LAST_RELEASE}:src/quorate"]
+    return _unpack_once(commit)
+
+
+@functools.cache
+def _unpack_once(commit):
+    command = ["git", "-C", str(REPO_ROOT), "archive", f"{commit}:src/quorate"]
     archive = subprocess.run(command, capture_output=True, check=False)
     if archive.returncode:
         return None
+    package = f"{PACKAGE}_{commit}"
     directory = Path(tempfile.mkdtemp(prefix="quorate-release-"))
     atexit.register(shutil.rmtree, directory)
     with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:
         for member in filter(tarfile.TarInfo.isfile, files):
-            path, data = directory / PACKAGE / member.name, files.extractfile(member).read()
+            path, data = directory / package / member.name, files.extractfile(member).read()
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes(re.sub(rb"from quorate(?=[\w.]* import )", f"from {PACKAGE}".encode(), data))
+            path.write_bytes(re.sub(rb"from quorate(?=[\w.]* import )", f"from {package}".encode(), data))
     sys.path.append(str(directory))
     return directory
 
@@ -53,17 +58,17 @@ def convert_for(node, event):
     return msgspec.convert(msgspec.to_builtins(event), event_type)
 
 
-def _import_released(module):
-    assert unpack_release(), MISSING
-    return importlib.import_module(f"{PACKAGE}.{module}")
+def import_released(module, commit=LAST_RELEASE):
+    assert unpack_release(commit), MISSING.replace(LAST_RELEASE, commit)
+    return importlib.import_module(f"{PACKAGE}_{commit}.{module}")
 
 
 class NetworkBridge:
     """Connects the release's engines to the network. Only bytes cross, and each release decodes them itself."""
 
-    def __init__(self, network, node_ids):
+    def __init__(self, network, node_ids, commit):
         self.links, self._network, self._node_ids = network.links, network, node_ids
-        self._datagram_type = _import_released("simulation.engines.heartbeat").Datagram
+        self._datagram_type = import_released("simulation.engines.heartbeat", commit).Datagram
 
     def attach(self, node_id, receiver):
         def receive(link, source, datagram):
@@ -76,12 +81,12 @@ class NetworkBridge:
         self._network.send(link, source, target, Datagram(datagram.incarnation, datagram.sequence, datagram.data))
 
 
-def install_release(cluster, names, settings_text, cib):
+def install_release(cluster, names, settings_text, cib, commit=LAST_RELEASE):
     """Replace these nodes before their first boot. The `environment` of each is a cluster of the release."""
-    bridge = NetworkBridge(cluster.network, {cluster.nodes[name].id for name in names})
-    engines_type = _import_released("simulation.engines.heartbeat").HeartbeatEngines
-    settings = _import_released("model.settings").Settings.parse(settings_text, "quorate.toml")
-    released = _import_released("simulation.cluster").SimulatedCluster.from_settings(
+    bridge = NetworkBridge(cluster.network, {cluster.nodes[name].id for name in names}, commit)
+    engines_type = import_released("simulation.engines.heartbeat", commit).HeartbeatEngines
+    settings = import_released("model.settings", commit).Settings.parse(settings_text, "quorate.toml")
+    released = import_released("simulation.cluster", commit).SimulatedCluster.from_settings(
         cluster.world, settings, cib, lambda world, _, configuration: engines_type(world, bridge, configuration)
     )
     released.observers = cluster.observers
