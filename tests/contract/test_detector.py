@@ -142,7 +142,7 @@ def test_a_plugin_line_metrics_and_text(scene: Scene) -> None:
     metrics = scene.directory / "detect.prom"
     result = scene.detect("--output", "plugin", "--metrics", str(metrics))
     assert result.returncode == 2 and result.stdout.startswith("DETECT CRITICAL - split-brain: n2 holds " + VIP)
-    assert "quorate_detect_split_brain 1\n" in metrics.read_text()
+    assert "quorate_detect_split_brain 1.0\n" in metrics.read_text()
     assert scene.detect().stdout.splitlines()[0] == "SPLIT BRAIN"
 
 

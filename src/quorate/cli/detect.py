@@ -193,7 +193,7 @@ def _write_metrics(path: str | None, round_result: _RoundResult) -> None:
     if path is None:
         return
     try:
-        metrics = report.format_metrics(round_result.findings, round_result.observation, clock.wall()).encode()
+        metrics = report.format_metrics(round_result.findings, round_result.observation, clock.wall())
         atomic_file.write(Path(path), metrics, 0o644, durable=False, is_masked=True)
     except OSError as error:
         click.echo(f"{path}: the metrics cannot be written: {error.strerror}", err=True)

@@ -8,7 +8,10 @@ derived from them.
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Sequence
+
+from prometheus_client import Metric
 
 from quorate.detector.core import (
     ClusterObservation,
@@ -18,6 +21,7 @@ from quorate.detector.core import (
     address_holders,
     worst_state,
 )
+from quorate.host.metrics_text import format_families
 from quorate.model.text.escaping import escape_one_line
 from quorate.model.words import in_words
 
@@ -33,7 +37,7 @@ _PLUGIN_LABELS = {
     PluginState.SPLIT_BRAIN: "CRITICAL",
     PluginState.UNKNOWN: "UNKNOWN",
 }
-_METRIC_VALUES = {ProbeAnswer.YES: "1", ProbeAnswer.NO: "0", ProbeAnswer.UNKNOWN: "NaN"}
+_METRIC_VALUES = {ProbeAnswer.YES: 1, ProbeAnswer.NO: 0, ProbeAnswer.UNKNOWN: math.nan}
 _PLUGIN_FINDINGS_MAX = 3
 
 
@@ -110,27 +114,28 @@ def format_plugin_line(findings: Sequence[DetectorFinding], observation: Cluster
     )
 
 
-def format_metrics(findings: Sequence[DetectorFinding], observation: ClusterObservation, wall_s: int) -> str:
+def format_metrics(findings: Sequence[DetectorFinding], observation: ClusterObservation, wall_s: int) -> bytes:
     """Format the findings as metrics in Prometheus' text format."""
-    lines: list[str] = []
+    families: list[Metric] = []
 
-    def add_metric(name: str, help_text: str, values: Sequence[tuple[dict[str, str], str]]) -> None:
-        lines.append(f"# HELP quorate_detect_{name} {help_text}")
-        lines.append(f"# TYPE quorate_detect_{name} gauge")
-        lines.extend(f"quorate_detect_{name}{_format_labels(labels)} {value}" for labels, value in values)
+    def add_metric(name: str, help_text: str, samples: Sequence[tuple[dict[str, str], float]]) -> None:
+        family = Metric(f"quorate_detect_{name}", help_text, "gauge")
+        for labels, value in samples:
+            family.add_sample(family.name, labels, value)
+        families.append(family)
 
-    add_metric("state", "0 all well, 1 warning, 2 split brain, 3 unknown.", [({}, str(int(worst_state(findings))))])
-    add_metric("look_timestamp_seconds", "When the last round of probes ran.", [({}, str(wall_s))])
+    add_metric("state", "0 all well, 1 warning, 2 split brain, 3 unknown.", [({}, int(worst_state(findings)))])
+    add_metric("look_timestamp_seconds", "When the last round of probes ran.", [({}, wall_s)])
     add_metric(
         "split_brain",
         "Findings that are a split brain.",
-        [({}, str(_count_findings(findings, PluginState.SPLIT_BRAIN)))],
+        [({}, _count_findings(findings, PluginState.SPLIT_BRAIN))],
     )
     add_metric(
         "finding",
         "1 for each finding.",
         [
-            ({"code": finding.code, "subject": finding.subject, "nodes": " ".join(finding.nodes)}, "1")
+            ({"code": finding.code, "subject": finding.subject, "nodes": " ".join(finding.nodes)}, 1)
             for finding in _distinct_findings(findings)
         ],
     )
@@ -154,7 +159,7 @@ def format_metrics(findings: Sequence[DetectorFinding], observation: ClusterObse
         [
             (
                 {"address": address.address, "node": node.name},
-                "1" if node.name in address_holders(address, observation.nodes) else "0",
+                node.name in address_holders(address, observation.nodes),
             )
             for address in observation.addresses
             for node in observation.nodes
@@ -163,13 +168,9 @@ def format_metrics(findings: Sequence[DetectorFinding], observation: ClusterObse
     add_metric(
         "address_cards",
         "How many NICs answer for the address.",
-        [
-            ({"address": address.address}, str(len(address.macs)))
-            for address in observation.addresses
-            if address.was_probed
-        ],
+        [({"address": address.address}, len(address.macs)) for address in observation.addresses if address.was_probed],
     )
-    return "\n".join(lines) + "\n"
+    return format_families(families)
 
 
 def _distinct_findings(findings: Sequence[DetectorFinding]) -> list[DetectorFinding]:
@@ -178,14 +179,3 @@ def _distinct_findings(findings: Sequence[DetectorFinding]) -> list[DetectorFind
 
 def _count_findings(findings: Sequence[DetectorFinding], state: PluginState) -> int:
     return sum(finding.state == state for finding in findings)
-
-
-def _format_labels(labels: dict[str, str]) -> str:
-    if not labels:
-        return ""
-    pairs = (f'{name}="{_escape(value)}"' for name, value in labels.items())
-    return "{" + ",".join(pairs) + "}"
-
-
-def _escape(value: str) -> str:
-    return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")

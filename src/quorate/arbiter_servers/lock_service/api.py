@@ -32,6 +32,7 @@ from quorate.arbiter_servers.core import locks
 from quorate.arbiter_servers.core.locks import LockOutcome
 from quorate.arbiter_servers.core.plain_locks import PlainOperation
 from quorate.host import clock
+from quorate.host.metrics_text import METRICS_CONTENT_TYPE
 from quorate.host.web.access import RateLimiter, network_of
 from quorate.host.web.entrance import mark_authenticated
 from quorate.host.web.listed import allowed_routes
@@ -43,7 +44,6 @@ from quorate.model.encoding.untrusted import decode_json
 from quorate.model.values import parse_digits
 
 from . import openapi
-from . import service as metrics
 from .access import AccessDenied, TokenAuthenticator, identify_plain_client
 from .config import NAME_PATTERN, ArbiterConfig, PlainConfig, TokenClient
 from .openapi import (
@@ -91,7 +91,7 @@ class JsonApi:
         self,
         configuration: ArbiterConfig,
         service: LockService,
-        service_metrics: metrics.LockServiceMetrics,
+        service_metrics: LockServiceMetrics,
         log: Callable[[str, str], None],
     ) -> None:
         self._log = log
@@ -297,7 +297,7 @@ class JsonApi:
 
     async def _on_metrics(self, request: Request) -> Response:
         self._service.update_gauges()
-        return Response(self._metrics.render(), media_type=metrics.METRICS_CONTENT_TYPE)
+        return Response(self._metrics.render(), media_type=METRICS_CONTENT_TYPE)
 
     async def _on_health(self, request: Request) -> Response:
         if self._service.fatal_error.done():

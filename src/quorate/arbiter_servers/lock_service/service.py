@@ -31,17 +31,9 @@ from quorate.model.arbiters import LEASE_MS_DEFAULT
 from .config import ArbiterConfig
 from .store import Doubt, LockStore, StoreContents, StoreError, WriteBatch
 
-# The metrics of /metrics. No label holds a value that a client can choose.
-
-
-METRICS_CONTENT_TYPE = (
-    # The format that `generate_latest` produces. prometheus_client has a constant for it only since 0.23.
-    "text/plain; version=0.0.4; charset=utf-8"
-)
-
 
 class LockServiceMetrics:
-    """The Prometheus metrics of the lock service."""
+    """The Prometheus metrics of the lock service. No label holds a value that a client can choose."""
 
     def __init__(self) -> None:
         self.registry = CollectorRegistry()

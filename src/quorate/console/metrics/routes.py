@@ -21,6 +21,7 @@ from starlette.routing import BaseRoute, Route
 
 from quorate.base.drbd import drbd8_resources
 from quorate.host import clock, places
+from quorate.host.metrics_text import METRICS_CONTENT_TYPE
 from quorate.model.dates.zones import LocalTime
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings, SettingsError
@@ -28,7 +29,6 @@ from quorate.model.storage.drbd import DrbdState, parse_resources
 
 from ..cluster import Cluster, RequestRefused
 from .page import MetricInputs, format_durations, format_metrics
-from .samples import CONTENT_TYPE
 
 CACHE_NS = SECOND  # How long one page is served to all scrapers.
 # Prometheus usually waits ten seconds, and a hung manager must be reported within that time.
@@ -60,7 +60,7 @@ class _MetricsEndpoint:
             if self._collected_at is None or clock.now() - self._collected_at >= CACHE_NS:
                 self._page = await self._collect()
                 self._collected_at = clock.now()
-            return Response(self._page, media_type=CONTENT_TYPE)
+            return Response(self._page, media_type=METRICS_CONTENT_TYPE)
 
     async def _collect(self) -> bytes:
         durations: dict[str, float] = {}

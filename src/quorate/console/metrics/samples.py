@@ -1,18 +1,13 @@
-"""Collects metric samples and formats them for Prometheus. Each family is declared once, and no sample appears twice.
-
-The format is described at https://prometheus.io/docs/instrumenting/exposition_formats/. It is implemented here because
-a library for it would cost the console 1.5 MB.
-"""
+"""Collects the metric samples of one scrape. Each family is declared once, and no sample appears twice."""
 
 from __future__ import annotations
 
-import math
-from collections.abc import Iterator
 from typing import Literal
 
 import msgspec
+from prometheus_client import Metric
 
-CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+from quorate.host.metrics_text import format_families
 
 
 class MetricFamily(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,23 +44,11 @@ class MetricSamples:
         rows[key] = max(value, rows.get(key, value))
 
     def render(self) -> bytes:
-        return "".join(self._lines()).encode()
+        """Return the samples in Prometheus' text format, sorted by name and label values."""
+        return format_families(map(self._metric, sorted(self._samples_by_family, key=lambda family: family.name)))
 
-    def _lines(self) -> Iterator[str]:
-        for family in sorted(self._samples_by_family, key=lambda metric: metric.name):
-            yield f"# HELP {family.name} {_escape(family.help_text)}\n# TYPE {family.name} {family.kind}\n"
-            for label_values, value in sorted(self._samples_by_family[family].items()):
-                labels = ",".join(
-                    f'{name}="{_escape(text, also_quotes=True)}"'
-                    for name, text in sorted(zip(family.labels, label_values, strict=True))
-                )
-                yield f"{family.name}{'{' + labels + '}' if labels else ''} {_format_number(value)}\n"
-
-
-def _escape(text: str, *, also_quotes: bool = False) -> str:
-    text = text.replace("\\", r"\\").replace("\n", r"\n")
-    return text.replace('"', r"\"") if also_quotes else text
-
-
-def _format_number(value: float) -> str:
-    return ("-Inf" if value < 0 else "+Inf") if math.isinf(value) else repr(float(value))
+    def _metric(self, family: MetricFamily) -> Metric:
+        metric = Metric(family.name, family.help_text, family.kind)
+        for label_values, value in sorted(self._samples_by_family[family].items()):
+            metric.add_sample(family.name, dict(zip(family.labels, label_values, strict=True)), value)
+        return metric

@@ -130,11 +130,12 @@ def test_all_output_formats_report_the_same() -> None:
     assert [f["code"] for f in document["findings"]] == ["split-brain", "look-failed"]
     line = report.format_plugin_line(findings, seen())
     assert line.startswith("DETECT CRITICAL - split-brain: n2 holds") and "\n" not in line and line.count("|") == 1
-    metrics = report.format_metrics(findings, seen(), 1_700_000_000)
-    assert "quorate_detect_state 2\n" in metrics
-    assert 'quorate_detect_address_held{address="192.0.2.100",node="n2"} 1\n' in metrics
+    metrics = report.format_metrics(findings, seen(), 1_700_000_000).decode()
+    assert "quorate_detect_state 2.0\n" in metrics
+    assert 'quorate_detect_address_held{address="192.0.2.100",node="n2"} 1.0\n' in metrics
     assert 'quorate_detect_node_alive{node="n2"} NaN\n' in metrics
     assert all(line.startswith(("#", "quorate_detect_")) for line in metrics.splitlines())
+    assert "quorate_detect_look_timestamp_seconds 1.7e+09\n" in metrics
 
 
 class Looks:
