@@ -8,6 +8,8 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from generators import console_api
+
 from .source import PACKAGE, find_calls, find_object, parse_file, parse_files_with, string_literals
 
 _SERVERS = {"console": "console", "lock_service": "lock-service", "witness": "witness"}
@@ -21,7 +23,7 @@ def list_routes() -> Iterator[str]:
     for path, tree in parse_files_with("Route("):
         for server in (_SERVERS[part] for part in path.parts if part in _SERVERS):
             yield from _list_declared_routes(server, ".".join(path.with_suffix("").parts), tree)
-    document = find_object("console.api.reference:openapi_json")()
+    document = console_api.openapi_json()
     yield from _list_api("console-api", json.loads(document))
     describe = find_object("third_party.lock_service.openapi:openapi_document")
     yield from _list_api("lock-service", describe(find_object("third_party.lock_service.config:ArbiterConfig")()))

@@ -51,7 +51,7 @@ def test_every_public_name_of_the_last_release_is_offered(public_names: set[str]
 
 
 def test_a_removal_of_each_kind_is_caught(public_names: set[str], tmp_path: Path) -> None:
-    for directory in ("src", "scripts", "agents", "tests/surface"):
+    for directory in ("src", "scripts", "agents", "generators", "tests/surface"):
         shutil.copytree(REPO_ROOT / directory, tmp_path / directory, symlinks=True)
     shutil.copy(REPO_ROOT / "tests/__init__.py", tmp_path / "tests")
     (tmp_path / "scripts/crm_rule").unlink()

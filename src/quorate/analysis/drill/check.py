@@ -13,7 +13,6 @@ import msgspec
 from quorate.diagnosis.doctor import format_point, summarize_health
 from quorate.diagnosis.doctor.boot import find_boot_conflicts, managed_units
 from quorate.model.cib import Cib
-from quorate.model.messages.newer_messages import wrap
 from quorate.model.messages.peer_requests import PIECE_BYTES
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
@@ -69,9 +68,7 @@ def store_result(environ: Mapping[str, str], result: ReadinessCheckResult) -> tu
             checked_at=result.at,
             nodes=result.nodes,
             problems=tuple(
-                msgspec.structs.replace(  # The doctor of release 0.4.0 shows every stored problem.
-                    problem, services=(primitive_id,), localized_message=wrap(problem.localized_message)
-                )
+                msgspec.structs.replace(problem, services=(primitive_id,))
                 for problem in result.problems
                 if primitive_id in problem.services and problem.severity == "error"
             )[:STORED_PROBLEMS_MAX],

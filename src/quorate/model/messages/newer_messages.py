@@ -1,89 +1,39 @@
-"""Wraps the localized messages that release 0.4.0 lacks, because its commands fail on a banner or wait that has one.
+"""Lets a command show a message of the status that its release lacks, as in a cluster that is being upgraded.
 
-The wrapper is a message that 0.4.0 shows as plain text. It also carries the original, which later releases take out.
+The manager cannot know which messages a command has. So it sends each one in a wrapper that has the English text and
+the original. The command takes the original out if it can format it, and otherwise shows the wrapper as plain text.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from quorate.model.sentences import Field, Sentence
-from quorate.model.words import LANGUAGES, can_localize, in_words
+from quorate.model.words import LANGUAGES, can_localize
 
-# The codes that the core or the model may produce, and that 0.4.0 has no text for. A test finds any that is missing.
-NEWER_MESSAGES = frozenset(
-    {
-        "devices.mapped-action",
-        "drill.no-volume-group",
-        "drill.unreadable-disk",
-        "effects.confirmed-without-vote",
-        "manager.alive-lapse-after-grant",
-        "manager.arbiter-refuses-node",
-        "manager.arbiter-silent-to-node",
-        "manager.corosync-waits",
-        "manager.device-says-off",
-        "manager.device-unreachable",
-        "manager.disk-stale",
-        "manager.lapse-after-grant",
-        "manager.lapse-before-others",
-        "manager.lapse-of-others",
-        "manager.manager-grace",
-        "manager.never-seen",
-        "manager.planning",
-        "manager.quorum-regained",
-        "manager.rejoin",
-        "manager.second-boot",
-        "manager.stale-request",
-        "manager.waiting-for-newer",
-        "readiness.socket-listens",
-        "reasons.lost-again",
-        "reasons.stop-unchecked",
-        "reasons.withdrawn",
-        "store.ending-jobs",
-        "store.jobs-remain",
-        "store.no-such-body",
-        "store.no-such-encoding",
-        "store.no-such-lease-here",
-        "store.no-such-lease-in-transaction",
-        "store.no-such-nested-compare",
-        "store.no-such-watch",
-        "store.or-confirm",
-        "store.other-present",
-        "store.peer-store-silent",
-        "store.presumed-stopped",
-        "store.second-level",
-        "store.stranded",
-        "warnings.clone-notify",
-        "warnings.optional-loop",
-        "warnings.order-waived",
-        "warnings.probe-cycle",
-    }
-)
 PLAIN_TEXT_CODE = "why.other"
 _ORIGINAL_FIELD = "original"
 
 
-def wrap(message: Sentence) -> Sentence:
-    """Return the message with each newer one in it wrapped, at any depth. A wrapped message stays as it is."""
-    if message.code in NEWER_MESSAGES:
-        # The commands of 0.4.0 take the node that a wait concerns from its message.
-        node = {"node": message.fields["node"]} if "node" in message.fields else {}
-        return Sentence(PLAIN_TEXT_CODE, {"text": in_words(message), _ORIGINAL_FIELD: message, **node})
-    return message if message.code == PLAIN_TEXT_CODE else _map_nested(message, wrap)
+def wrap(message: Sentence, text: str) -> Sentence:
+    """Return the message in a wrapper that shows `text`. A wrapped message stays as it is."""
+    if message.code == PLAIN_TEXT_CODE:
+        return message
+    # Commands take the node that a wait concerns from its message.
+    node = {"node": message.fields["node"]} if "node" in message.fields else {}
+    return Sentence(PLAIN_TEXT_CODE, {"text": text, _ORIGINAL_FIELD: message, **node})
 
 
 def unwrap(message: Sentence) -> Sentence:
-    """Undo `wrap`. A message of a later release stays wrapped if this one has no text for it."""
+    """Undo `wrap`, at any depth: 0.5.0 wraps only some messages, also inside others.
+
+    A message of a later release stays wrapped if this one has no text for it.
+    """
     original = message.fields.get(_ORIGINAL_FIELD) if message.code == PLAIN_TEXT_CODE else None
-    if not isinstance(original, Sentence):
-        return _map_nested(message, unwrap)
-    return original if can_localize(original, LANGUAGES[0]) else message
+    if isinstance(original, Sentence):
+        return original if can_localize(original, LANGUAGES[0]) else message
+    return Sentence(message.code, {name: _unwrap_field(field) for name, field in message.fields.items()})
 
 
-def _map_nested(message: Sentence, transform: Callable[[Sentence], Sentence]) -> Sentence:
-    def map_field(field: Field) -> Field:
-        if isinstance(field, tuple):
-            return tuple(transform(item) if isinstance(item, Sentence) else item for item in field)
-        return transform(field) if isinstance(field, Sentence) else field
-
-    return Sentence(message.code, {name: map_field(field) for name, field in message.fields.items()})
+def _unwrap_field(field: Field) -> Field:
+    if isinstance(field, tuple):
+        return tuple(unwrap(item) if isinstance(item, Sentence) else item for item in field)
+    return unwrap(field) if isinstance(field, Sentence) else field

@@ -9,6 +9,7 @@ user in `user`. Exit codes are Pacemaker's (`model.reports`).
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import starmap, zip_longest
 from typing import Any, Union
 
 import msgspec
@@ -570,19 +571,23 @@ _request_decoder: msgspec.msgpack.Decoder[Request] = msgspec.msgpack.Decoder(Req
 _answer_decoder: msgspec.msgpack.Decoder[Answer] = msgspec.msgpack.Decoder(Answer)
 
 
-def map_status_messages(status: StatusReply, transform: Callable[[Sentence], Sentence]) -> StatusReply:
-    """Return the status with `transform` applied to the message of each banner and each wait."""
+def _map_status_messages(status: StatusReply, transform: Callable[[Sentence, str], Sentence]) -> StatusReply:
+    """Return the status with `transform` applied to the message and the English text of each banner and each wait."""
     waits = tuple(
-        msgspec.structs.replace(wait, localized_text=wait.localized_text and transform(wait.localized_text))
+        msgspec.structs.replace(wait, localized_text=wait.localized_text and transform(wait.localized_text, wait.text))
         for wait in status.wait_reasons
     )
-    return msgspec.structs.replace(
-        status, banner_messages=tuple(map(transform, status.banner_messages)), wait_reasons=waits
-    )
+    banners = zip_longest(status.banner_messages, status.banners[: len(status.banner_messages)], fillvalue="")
+    return msgspec.structs.replace(status, banner_messages=tuple(starmap(transform, banners)), wait_reasons=waits)
+
+
+def wrap_messages(status: StatusReply) -> StatusReply:
+    """Return the status in the form that is sent, which a command of another release can show."""
+    return _map_status_messages(status, newer_messages.wrap)
 
 
 def encode(value: Request | Answer) -> bytes:
-    return _encoder.encode(map_status_messages(value, newer_messages.wrap) if isinstance(value, StatusReply) else value)
+    return _encoder.encode(wrap_messages(value) if isinstance(value, StatusReply) else value)
 
 
 def decode_request(data: bytes) -> Request:
@@ -593,4 +598,6 @@ def decode_request(data: bytes) -> Request:
 def decode_answer(data: bytes) -> Answer:
     """Decode the manager's answer. Raises msgspec.ValidationError or msgspec.DecodeError."""
     answer: Answer = decoded(_answer_decoder, data)
-    return map_status_messages(answer, newer_messages.unwrap) if isinstance(answer, StatusReply) else answer
+    if isinstance(answer, StatusReply):
+        return _map_status_messages(answer, lambda message, _: newer_messages.unwrap(message))
+    return answer

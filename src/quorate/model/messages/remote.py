@@ -18,7 +18,7 @@ from quorate.model.encoding.untrusted import decode_bounded
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from quorate.model.secrets import Secret
 
-from . import newer_messages, protocol
+from . import protocol
 
 VERSION = 1  # Both ends use the lower of their versions.
 PORT = 3121  # The same as Pacemaker Remote.
@@ -166,8 +166,7 @@ _from_remote_decoder: msgspec.msgpack.Decoder[FromRemote] = msgspec.msgpack.Deco
 def encode(message: ToRemote | FromRemote) -> bytes:
     if isinstance(message, Answered) and isinstance(message.answer, protocol.StatusReply):
         # The remote node passes it on, and the command there unwraps it.
-        answer = protocol.map_status_messages(message.answer, newer_messages.wrap)
-        message = msgspec.structs.replace(message, answer=answer)
+        message = msgspec.structs.replace(message, answer=protocol.wrap_messages(message.answer))
     return _encoder.encode(message)
 
 

@@ -26,52 +26,16 @@ from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.text.escaping import escape_one_line
 
 LANGUAGES = ("english", "chinese")
-# Released codes that nothing produces any more. Their texts stay for the messages of earlier releases, and quorate.toml
-# may still accept such a finding.
+# Codes that nothing produces any more, but that nodes have stored or that quorate.toml may accept as a finding.
 RETIRED_CODES = (
     "address.expired",
     "addressing.no-refresh",
-    "advice.longer-watchdog",
-    "advice.watchdog-short",
-    "conversion.bad-weight",
-    "conversion.complex-process",
-    "conversion.ipvs",
-    "conversion.many-peers",
-    "conversion.mixed-preemption",
-    "conversion.no-block",
-    "conversion.no-delay",
-    "conversion.notify",
-    "conversion.routing",
-    "conversion.shell",
-    "conversion.track-file",
-    "conversion.unknown-block",
-    "delay.by-health",
-    "delay.by-link",
-    "delay.repair-link",
-    "delay.repair-node",
-    "director.ha-suspend",
-    "disk.give-more",
-    "disk.read-often",
-    "disk.read-seldom",
-    "disk.shorten-watchdog",
-    "disk.watchdog-hasty",
-    "disk.watchdog-slow",
-    "doctor.cannot-take-over",
-    "doctor.lengthen-lead-not-delays",
-    "doctor.or-without-device",
-    "doctor.watchdog-wait-short",
     "findings.address-no-lifetime",
     "findings.watchdog-short",
-    "forms.first-type",
-    "forms.resources",
-    "harmless.manage-again",
-    "harmless.no-lifetime",
     "manager.node-after-node",
     "reports.address-restored",
     "reports.addresses-may-expire",
     "reports.wire-proving",
-    "unknown.change-by-force",
-    "warnings.unplaced-action",
     "witness.cut-already",
 )
 _REMEDY_SEPARATOR = "\n"

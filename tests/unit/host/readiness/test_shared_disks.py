@@ -9,9 +9,7 @@ from quorate.analysis.drill.services import find_services
 from quorate.base.checks.programs import ProgramResult
 from quorate.core.readiness import find_problems
 from quorate.host.readiness import machine
-from quorate.model.messages.newer_messages import PLAIN_TEXT_CODE
 from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
-from quorate.model.words import in_words
 from quorate.tools.commands.activated_devices import is_activated_by_cluster
 from tests.messages import has_message
 from tests.unit.diagnosis.doctor import clusters
@@ -91,12 +89,11 @@ def test_a_mount_in_fstab_can_run_twice_but_does_not_prevent_a_failover(node: st
     assert answer(facts) == "ready possible enabled-at-boot"
 
 
-def test_a_problem_is_stored_so_that_release_0_4_0_can_show_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_problem_is_stored_with_its_code(monkeypatch: pytest.MonkeyPatch) -> None:
     records = []
     monkeypatch.setattr(check.drills, "broadcast_drill_update", lambda _, record, __: records.append(record) or ())
     problem, services = lack("n2", code="drill.no-volume-group"), find_services(pair().cib, 0, ["app"])
     check.store_result(
         {}, check.ReadinessCheckResult(services=services, nodes=(), problems=(problem,), unchecked=(), at=0, took_s=0)
     )
-    message = records[0].checks[0].problems[0].localized_message
-    assert (message.code, in_words(message)) == (PLAIN_TEXT_CODE, in_words(problem.localized_message))
+    assert records[0].checks[0].problems[0].localized_message == problem.localized_message

@@ -32,9 +32,4 @@ SENTENCES: Mapping[str, str] = {
         "请把它的文件放在由集群先行挂载的磁盘上，或让数据库自行把数据复制到其他节点：参见 docs/start/tutorial.zh-CN.md。"
         "如果所有节点本来就使用同一份文件，请接受此项"
     ),
-    # Only earlier releases produce what follows (`RETIRED_CODES`).
-    "watchdog-short": (
-        "看门狗的 timeout_ms（{timeout_ms}）不大于 manager_grace_ms（{grace_ms}）：管理进程重新启动可能导致节点被断电"
-    ),
-    "longer-watchdog": ("请在所有节点上增大它"),
 }

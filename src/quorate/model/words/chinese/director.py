@@ -14,7 +14,6 @@ SENTENCES: Mapping[str, str] = {
         "此后 keepalived 若退出会被重启，地址可能不迁移"
     ),
     "not-everywhere": "{nodes:listed} 上没有 virtual_server，因此地址不依赖于负载均衡器；如需改变，请先为所有节点配置相同的虚拟服务器",
-    "ha-suspend": "keepalived 把虚拟 IP 的每次续期都当作新地址，因此失去该地址的节点仍继续健康检查，而且 --log-detail 会记录每次续期",
     "flush": "切换及其撤销时 IPVS 表会被清空并重建，可能中断连接；请先删除这一行",
     "no-servers": "没有 virtual_server 时 keepalived 不再运行，此设置不会生效；请在开机时用 ipvsadm 设置",
     "sync-option": "跟随实例的同步守护进程无法导入 {option}；请从这一行删除实例并给出 id，让 keepalived 在所有节点上运行它",

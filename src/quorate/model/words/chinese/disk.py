@@ -7,20 +7,14 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "no-watchdog": "使用磁盘隔离而没有看门狗：不能读取信箱的节点永远无法确定已关闭",
     "set-watchdog": "请在每个节点的 [watchdog] 下设置 `device`",
-    "watchdog-hasty": "{watchdog_ms} ms 的看门狗会误伤正常的节点",
-    "give-more": "请设为不小于 {least_ms} ms",
     "fencing-long": "磁盘隔离可能需要 {longest_ms} ms，而只给了 {given_ms} ms",
     "raise-timeouts": "请增大 pcmk_off_timeout 和 pcmk_reboot_timeout（或 stonith-timeout），或减小看门狗的 timeout_ms",
     "letter-short": "letter_wait 为 {letter_ms} ms，短于不读取信件的节点关闭所需的 {wait_ms} ms",
     "raise-or-leave-out": "请增大它，或去掉它",
-    "read-seldom": "每 {interval_ms} ms 读取一次的信箱在 {watch_ms} ms 后视为无人查看：一次缓慢的读取就会使节点被关闭",
-    "read-often": "请将间隔设为不大于 {most_ms} ms",
     "lease-short": "{lease_ms} ms 的租约每 {ask_ms} ms 续租一次，等待答复 {timeout_ms} ms，一次缓慢的答复就会使其失效",
     "longer-lease": "请将 lease_ms 设为不小于 {least_ms}",
     "timeout-short": "timeout_ms = {timeout_ms}：一次授权需要在磁盘上依次执行八次操作",
     "longer-timeout": "请使用 1000 或更大的值",
-    "watchdog-slow": "看门狗等待 {watchdog_ms} ms，远长于管理进程允许的停顿时间（{stall_ms} ms）：没有电源隔离的接管要等待它",
-    "shorten-watchdog": "请减小 [watchdog] 下的 timeout_ms",
     "wrong-size": (
         "大小不对：{size} 字节，而 {slots} 个 {block} 字节的槽位需要 {needed} 字节；请重新给它整个设备，或用 `quorate disk init` 新建"
     ),

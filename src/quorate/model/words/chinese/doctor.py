@@ -32,7 +32,6 @@ SENTENCES: Mapping[str, str] = {
     "服务会启动，但需要隔离的服务不会故障转移",
     "configure-devices": _KINDS,
     "configure-devices-later": "集群运行之后，" + _KINDS,
-    "or-without-device": "。您的仲裁器和看门狗可以不需要设备：如果这样，请用 `crm configure property stonith-enabled=false` 说明",
     "watchdog-not-fencing": "看门狗可以防止脑裂，但隔离已关闭。停止失败的服务在您处理之前不会恢复",
     "fence-by-watchdog": "所有节点都运行此版本后，请启用隔离。看门狗随即成为每个节点的隔离设备",
     "say-have-watchdog": "已设置 stonith-watchdog-timeout：只有 have-watchdog 表明每个节点都有看门狗时才生效",
@@ -139,7 +138,6 @@ SENTENCES: Mapping[str, str] = {
     "lease-long": "仲裁器 {arbiter} 的租约为 {lease_ms:seconds}，持有者停止之后，接管要等到租约到期",
     "shorten-token": "缩短 token_ms，或 {arbiter} 的 interval_ms 和 timeout_ms：租约必须持续到可以续租为止",
     "shorten-lease": "在所有节点上缩短 {arbiter} 的 lease_ms",
-    "cannot-take-over": "{day} 的检查发现 {node} 无法接管 {service}：{lack}",
     "check-again": "请修复后再检查一次",
     "drill-old": "自 {day} 以来没有人实际演练过 {service} 的接管",
     "drill-again": "请在允许短暂中断时演练一次",
@@ -292,11 +290,4 @@ SENTENCES: Mapping[str, str] = {
     "后者恢复时会与新的所有者同时运行服务",
     "add-hypervisor-device": "虚拟机请通过虚拟化平台隔离（fence_virsh、fence_vmware_rest、fence_pve 或云平台的代理）。"
     "物理机请配备硬件看门狗",
-    # Only earlier releases produce what follows (`RETIRED_CODES`).
-    "lengthen-lead-not-delays": "去掉设备的延迟（它们会取代先机），并使先机长于设备所需的时间",
-    "watchdog-wait-short": (
-        "失联的节点在 {wait_ms:seconds} 后被视为已关闭（stonith-watchdog-timeout）。管理进程挂起的节点要到"
-        " {end_ms:seconds} 之后才会关闭（manager_stall_ms {stall_ms}，看门狗 {watchdog_ms}"
-        " ms）"
-    ),
 }

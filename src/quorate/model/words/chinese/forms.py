@@ -6,7 +6,6 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "configuration": "配置",
-    "resources": "资源",
     "constraints": "约束",
     "rules": "规则（约束）",
     "as-text": "显示为文本",
@@ -163,6 +162,4 @@ SENTENCES: Mapping[str, str] = {
     "severity-unsafe": "不安全",
     "severity-warning": "警告",
     "severity-advice": "建议",
-    # Only earlier releases produce what follows (`RETIRED_CODES`).
-    "first-type": "安全的做法是启动隔离设备。请在本节点上输入：",
 }

@@ -17,6 +17,4 @@ SENTENCES: Mapping[str, str] = {
     ),
     "device-unfit": "没有可用的隔离设备（{reason}）。",
     "device-for-others": "没有适用于该节点的隔离设备：请用 `crm configure show` 检查 {devices:several} 的主机列表和隔离拓扑。",
-    # Only earlier releases produce what follows (`RETIRED_CODES`).
-    "change-by-force": "{look}在它被隔离之前，只能用带 --force 的 cibadmin 更改配置。",
 }

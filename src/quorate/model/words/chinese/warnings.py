@@ -43,7 +43,6 @@ SENTENCES: Mapping[str, str] = {
     "on-fail-fence": "{resource} 的 on-fail=fence 需要隔离；改为停止它",
     "on-fail-stop": "on-fail={value} 不适用于 {resource} 的停止操作",
     "on-fail-demote": "on-fail=demote 只适用于 promote 操作和主实例的定期监控（{resource}，{operation}）",
-    "unplaced-action": "{action} 没有节点",
     "without-id": "有一个 <{element}> 没有 id",
     "resource-twice": "资源 {resource} 有多个；忽略后面的",
     "no-template": "{resource} 使用的模板 {template} 不存在",

@@ -52,10 +52,4 @@ SENTENCES: Mapping[str, str] = {
         "other nodes: docs/start/tutorial.md shows how. If all nodes see the same files already, "
         "accept this finding"
     ),
-    # Only earlier releases produce what follows (`RETIRED_CODES`).
-    "watchdog-short": (
-        "the watchdog's timeout_ms ({timeout_ms}) is not longer than manager_grace_ms ({grace_ms}): a manager that"
-        " is started again may cost the node its power"
-    ),
-    "longer-watchdog": ("make it longer, on all nodes"),
 }

@@ -14,25 +14,13 @@ SENTENCES: Mapping[str, str] = {
         "remove the lines of other machines"
     ),
     "no-instance": "there is no vrrp_instance, so there is nothing to import; name the right file",
-    "ipvs": (
-        "{keyword} configures IPVS load balancing, which quorate does not do; keep keepalived, or balance with "
-        "HAProxy or nginx and remove the block"
-    ),
     "virtual-mac": (
         "{keyword} needs an interface of its own for a virtual MAC or IPVLAN, and quorate uses the NIC itself; keep "
         "keepalived, or remove it there first"
     ),
-    "routing": (
-        "{keyword} would be lost, because only virtual IPs are imported; move it to the system's network "
-        "configuration or to a notify script first"
-    ),
     "boot-setup": (
         "{keyword} is not imported, so the next boot lacks what it sets up; move it to the system's network "
         "configuration or to a systemd unit"
-    ),
-    "track-file": (
-        "{keyword} turns a file's content into a priority, which is not imported; replace it with a vrrp_script that "
-        "tests the file"
     ),
     "file-weight": (
         "every number but 0 in the file of {keyword} counts as 1, and no longer multiplies the weight; if you write "
@@ -40,10 +28,6 @@ SENTENCES: Mapping[str, str] = {
     ),
     "unsupported": (
         "{keyword} has no equivalent in quorate and would be lost; keep keepalived, or remove it there first"
-    ),
-    "unknown-block": (
-        "the block {keyword} is not known here and would be lost; correct its name or the braces before it, or remove"
-        " it"
     ),
     "no-closing-brace": "the opening brace after {keyword} is not closed; add the closing brace",
     "no-opening-brace": "{keyword} has no opening brace; add it",
@@ -63,10 +47,6 @@ SENTENCES: Mapping[str, str] = {
         "{name} has no virtual IP, and such an instance is imported only with a notify script and without routes; "
         "give it an address, or remove it"
     ),
-    "many-peers": (
-        "there is more than one peer, and only a pair can be imported; if one is the node itself, name it in "
-        "unicast_src_ip, else set up the cluster with `quorate init`"
-    ),
     "missing-peers": (
         "unicast_peer names more machines ({addresses}) than the imported files cover, and one that is left out would"
         " take the address too; give --peer and --peer-conf for each, or remove it from the list"
@@ -74,27 +54,16 @@ SENTENCES: Mapping[str, str] = {
     "address-option": "the option {option} of this address is incomplete or cannot be imported; correct or remove it",
     "no-interface": "{address} has no interface; add `dev NAME` to it",
     "no-value": "{keyword} is missing or has no value; add it",
-    "no-block": "{keyword} needs its entries in braces; correct it",
     "bad-command": "the command has a control character, or is not UTF-8; put it into a script",
     "bad-text": "the line has a control character; remove it",
     "bad-name": "this script gets the name of its instance or group, which is not UTF-8; rename that in both files",
-    "shell": (
-        "the command uses shell syntax, which keepalived 1 interprets and keepalived 2 does not; put it into a "
-        "script, or write /bin/sh -c '...'"
-    ),
     "shell-as-arguments": (
         "the shell syntax in this command is passed on as plain arguments, as keepalived 2 does; if you rely on "
         "keepalived 1, which used a shell, write /bin/sh -c '...'"
     ),
-    "complex-process": (
-        "only a plain process name is imported, without arguments or a quorum; use a vrrp_script with pgrep"
-    ),
     "process-left-out": (
         "{name} is not imported, because it matches a command line or counts processes; replace it with a vrrp_script"
         " that calls pgrep"
-    ),
-    "bad-weight": (
-        "write one name on each line, and a weight as `weight NUMBER [reverse]` with a number from -253 to 253"
     ),
     "no-counterpart": (
         "{node} has no instance or sync group with the same addresses as {name}; check that these files belong "
@@ -118,7 +87,6 @@ SENTENCES: Mapping[str, str] = {
         "with this option keepalived may drop packets that are sent to the virtual IP; quorate accepts them, so check"
         " your firewall"
     ),
-    "no-delay": "this delay is not imported: the address moves as soon as the node and its checks allow it",
     "interface-weight": "the weight of the interface {name} counts at once; keepalived waits for three advertisements",
     "follows-carrier": "the address leaves an interface without a carrier if the other node has one",
     "nopreempt-ignored": "keepalived ignores nopreempt with state MASTER or priority 255, and so does the import",
@@ -136,10 +104,6 @@ SENTENCES: Mapping[str, str] = {
         "before the instance"
     ),
     "unquoted": "keepalived ignores {words!r}, because it is outside the command's quotes; so does the import",
-    "notify": (
-        "notify scripts run only on a node that gains or loses the address, and just before it is removed; they do "
-        "not run when a backup boots, fails a check or stops"
-    ),
     "weight-too-small": (
         "the weights are too small to reverse the priorities, so a failed check never moves the address away from the"
         " preferred node; the same is true under keepalived"
@@ -147,10 +111,6 @@ SENTENCES: Mapping[str, str] = {
     "weight-idle": (
         "with nopreempt and these priorities, a failed check with a weight never moves the address; the same is true "
         "under keepalived. Without a weight it would"
-    ),
-    "mixed-preemption": (
-        "only {node} has nopreempt, but preemption is set for both nodes together: {node} too will take the address "
-        "when its priority is higher"
     ),
     "blocked-preemption": (
         "while {node} has the highest priority and does not preempt, no other node preempts either; under keepalived "

@@ -17,10 +17,6 @@ SENTENCES: Mapping[str, str] = {
         "there is no virtual_server on {nodes:listed}, so the addresses do not depend on the director; to change that, "
         "give all nodes the same virtual servers first"
     ),
-    "ha-suspend": (
-        "keepalived takes each renewal of a virtual IP for a new address, so the checkers keep running on a node that "
-        "has lost it, and --log-detail logs each renewal"
-    ),
     "flush": (
         "the IPVS table is emptied and filled again at the switch and at its undo, which can break connections; remove "
         "this line first"

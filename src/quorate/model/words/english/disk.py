@@ -19,8 +19,6 @@ SENTENCES: Mapping[str, str] = {
     "no-watchdog": "disk fencing without a watchdog: a node that cannot read its poison pill is never known to be off",
     "set-watchdog": "set `device` under [watchdog] on every node",
     # the watchdog timeout is too short
-    "watchdog-hasty": "a watchdog timeout of {watchdog_ms} ms resets healthy nodes",
-    "give-more": "give it {least_ms} ms or more",
     "fencing-long": "disk fencing may need {longest_ms} ms and is given {given_ms} ms",
     "raise-timeouts": "raise pcmk_off_timeout and pcmk_reboot_timeout (or stonith-timeout), or shorten the watchdog's timeout_ms",
     "letter-short": (
@@ -28,11 +26,6 @@ SENTENCES: Mapping[str, str] = {
         "poison pill self-fences"
     ),
     "raise-or-leave-out": "raise it, or leave it out",
-    "read-seldom": (  # the poll interval is too long
-        "a slot that is polled for a poison pill every {interval_ms} ms counts as unwatched after {watch_ms} ms: "
-        "one slow read resets the node"
-    ),
-    "read-often": "make the interval {most_ms} ms or less",
     "lease-short": (
         "a lease of {lease_ms} ms, renewed every {ask_ms} ms with {timeout_ms} ms for an answer, is lost by one "
         "slow answer"
@@ -40,11 +33,6 @@ SENTENCES: Mapping[str, str] = {
     "longer-lease": "make lease_ms {least_ms} or more",
     "timeout-short": "timeout_ms = {timeout_ms}: a grant needs eight operations on the disk, one after the other",
     "longer-timeout": "use 1000 or more",
-    "watchdog-slow": (
-        "the watchdog waits {watchdog_ms} ms, far longer than the manager may stall ({stall_ms} ms): a failover "
-        "without power fencing waits for it"
-    ),
-    "shorten-watchdog": "shorten timeout_ms under [watchdog]",
     # Faults of the header or a slot. Each follows its subject, for example as {fault} in "slot".
     "wrong-size": (
         "is of the wrong size: {size} bytes, and its {slots} slots of {block} bytes need {needed}; give it the whole device again, or "

@@ -49,10 +49,6 @@ SENTENCES: Mapping[str, str] = {
         "Once the cluster runs, configure a device for each node. `crm ra list stonith` lists the fence agents, "
         "`crm ra info stonith:KIND` their parameters{instead}"
     ),
-    "or-without-device": (  # inserted into the two messages above as {instead}
-        ". Your arbiter and watchdogs can replace a fence device: in that case run `crm configure property "
-        "stonith-enabled=false`"
-    ),
     "watchdog-not-fencing": (
         "The watchdogs protect against split brain, but fencing is disabled. A service whose stop fails stays down "
         "until you act"
@@ -276,7 +272,6 @@ SENTENCES: Mapping[str, str] = {
     "shorten-token": "Shorten token_ms, or interval_ms and timeout_ms of {arbiter}: the lease must last until it can be renewed",
     "shorten-lease": "Shorten lease_ms of {arbiter}, on all nodes",
     # {lack} is what the check found missing or wrong on that node
-    "cannot-take-over": "{service} could not fail over to {node}, according to a check on {day}: {lack}",
     "check-again": "Fix it, and check again",
     "drill-old": "No failover of {service} has been tested since {day}",
     "drill-again": "Test one when a short outage does no harm",
@@ -561,13 +556,4 @@ SENTENCES: Mapping[str, str] = {
     ),
     "add-hypervisor-device": "Fence a virtual machine through its hypervisor (fence_virsh, fence_vmware_rest, fence_pve or your cloud's "
     "agent). Give a physical machine a hardware watchdog",
-    # Only earlier releases produce what follows (`RETIRED_CODES`).
-    "lengthen-lead-not-delays": (
-        "Remove the devices' own delays, which override the cluster's fencing delay. Then make the fencing delay "
-        "longer than a device needs"
-    ),
-    "watchdog-wait-short": (
-        "A lost node counts as off after {wait_ms:seconds} (stonith-watchdog-timeout). A node whose manager hangs "
-        "is off {end_ms:seconds} later only (manager_stall_ms {stall_ms}, watchdog {watchdog_ms} ms)"
-    ),
 }

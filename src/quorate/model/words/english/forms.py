@@ -6,7 +6,6 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "configuration": "Configuration",
-    "resources": "Resources",
     "constraints": "Constraints",
     "rules": "Rules (constraints)",
     "as-text": "Show as text",
@@ -188,6 +187,4 @@ SENTENCES: Mapping[str, str] = {
     "severity-unsafe": "Unsafe",
     "severity-warning": "Warning",
     "severity-advice": "Advice",
-    # Only earlier releases produce what follows (`RETIRED_CODES`).
-    "first-type": "The safe way is to start the fence device. Run this on this node:",
 }

@@ -94,11 +94,6 @@ SENTENCES: Mapping[str, str] = {
         "back, which repeats the test"
     ),
     "add-link": ("Make a split less likely with a second heartbeat link. To accept that there is no probe, say so"),
-    "no-lifetime": (
-        "{ip} ({name}) is in maintenance or unmanaged, so it has no lifetime in the kernel: it stays on its node "
-        "even if the cluster software there stops"
-    ),
-    "manage-again": "When the maintenance is finished, let the cluster manage it again",
     # The doctor's findings about fencing. {names} are the services that need it.
     "no-fencing": (
         "No fence device is configured. An unresponsive node cannot be powered off, so it may still be writing; "

@@ -29,6 +29,4 @@ SENTENCES: Mapping[str, str] = {
         "No fence device is set up for this node: check the host list of {devices:several}, and the fencing topology, "
         "with `crm configure show`. "
     ),
-    # Only earlier releases produce what follows (`RETIRED_CODES`).
-    "change-by-force": "{look}Until it is fenced, only cibadmin with --force can change the configuration. ",
 }

@@ -57,7 +57,6 @@ SENTENCES: Mapping[str, str] = {
     "on-fail-fence": "on-fail=fence of {resource} needs fencing; it stops instead",
     "on-fail-stop": "on-fail={value} makes no sense for the stop of {resource}",
     "on-fail-demote": "on-fail=demote is only valid for promote and for recurring monitors of the Promoted role ({resource}, {operation})",
-    "unplaced-action": "{action} has no node",
     "without-id": "a <{element}> without an id",
     "resource-twice": "there is more than one resource '{resource}'; the later one is ignored",
     "no-template": "'{resource}' uses template '{template}', which does not exist",
