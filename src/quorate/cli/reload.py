@@ -1,7 +1,7 @@
 """The command `quorate reload`: switch this node to the installed version of quorate while its services keep running.
 
-The command tests the installed files, checks the preconditions of an upgrade, and waits until a reload is safe (see the
-module `reload_lock`). It then asks the supervisor, the parent of the node's other processes, to replace them (see
+The command checks that no node is too old, tests the installed files, and waits until a reload is safe (see the module
+`reload_lock`). It then asks the supervisor, the parent of the node's other processes, to replace them (see
 `supervisor/succession`).
 """
 
@@ -21,15 +21,16 @@ from quorate.host.state.kept_settings import node_settings
 from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.reports import ExitCode
+from quorate.model.words import in_words
 from quorate.tools.command_line.progress import set_step
 
 from .wrapper import config_option
 
 _POLL_SECONDS = 0.1
 _STEP_TIMEOUT_NS = 300 * SECOND  # no step of a reload takes this long
-_TOO_OLD_MESSAGE = (
-    "The quorate that runs here cannot be replaced while it runs: it is older than `quorate reload`. Upgrade this node with maintenance "
-    "once (docs/operate/upgrade.md)"
+_NO_STATUS_MESSAGE = (
+    "The quorate that runs here has not reported its version, so it cannot be replaced while it runs. If it has just "
+    "started, try again. Otherwise upgrade with the whole cluster stopped (docs/operate/upgrade.md)"
 )
 
 
@@ -42,52 +43,48 @@ class ReloadFailed(Exception):
 @click.option(
     "--timeout", "timeout_s", default=600, show_default=True, help="How many seconds to wait until a reload is safe."
 )
-@click.option("--force", is_flag=True, help="Do not wait until a reload is safe, and only warn of unmet preconditions.")
+@click.option("--force", is_flag=True, help="Do not wait until a reload is safe.")
 def reload(config: str | None, timeout_s: int, force: bool) -> int:
     """Change this node to the installed version while its services run.
 
     The command replaces all processes of quorate on this node. It stops and moves no service. It waits while the cluster is busy, while a
-    node is lost, and while another node is reloaded. If the installed version cannot take over, or would harm a cluster with this
-    configuration, it says why and changes nothing."""
-    from quorate.supervisor import preconditions, reloading, trial  # these load the whole program
+    node is lost, and while another node is reloaded. If the installed version cannot take over, or a node runs too old a
+    release, it says why and changes nothing."""
+    from quorate.supervisor import floor, reloading, trial  # these load the whole program
 
     from .reload_lock import ReloadLock
 
     path = places.config_path(config).absolute()
     try:
-        run_dir = places.places(node_settings(path)).run
+        local_settings = node_settings(path)
+        run_dir = places.places(local_settings).run
         reload_status = reloading.read_status(run_dir)
         supervisor_pid = _supervisor_pid(run_dir)
         if last_exit.waiting_supervisor_pid(run_dir):
             raise ReloadFailed(
                 "quorate waits for a heartbeat link on this node, and runs nothing; restart it: systemctl restart quorate"
             )
+        if not supervisor_pid:
+            raise ReloadFailed("quorate does not run on this node; start it: systemctl start quorate")
         if reload_status is None or reload_status.pid != supervisor_pid:
-            raise ReloadFailed(
-                _TOO_OLD_MESSAGE
-                if supervisor_pid
-                else "quorate does not run on this node; start it: systemctl start quorate"
-            )
+            raise ReloadFailed(_NO_STATUS_MESSAGE)
+        floor.check_floor(local_settings, reload_status.version)
         checked_settings = trial.check_can_take_over(path, reload_status.format)
-        precondition_check = preconditions.PreconditionCheck(checked_settings, reload_status.version, _report)
-        if not force:
-            precondition_check.run(is_final=False)
         reload_lock = ReloadLock(places.places(checked_settings), checked_settings, _report)
         set_step("Waiting until no other node reloads")
         reload_lock.force_claim() if force else reload_lock.acquire(timeout_s)
         try:
-            precondition_check.run(is_forced=force)  # The configuration may have changed during the wait.
+            # An older node may have joined during the wait.
+            if warning := floor.check_floor(checked_settings, reload_status.version):
+                _report(f"warning: {in_words(warning)}")
             set_step("Waiting for this node to run the installed version")
             problems = _request_reload(run_dir, reload_status.pid)
             set_step("Waiting for the probes of the services")
             reload_lock.wait_for_probes(is_forced=force)
         finally:
             reload_lock.release()
-    except (places.PlaceError, settings.SettingsError, trial.TrialError) as error:
+    except (places.PlaceError, settings.SettingsError, trial.TrialError, floor.FloorError) as error:
         click.echo(f"{error}\nNothing has changed.", err=True)
-        return ExitCode.CONFIG
-    except preconditions.PreconditionError as error:
-        click.echo(f"{error}\nNothing has changed. To reload anyway: quorate reload --force", err=True)
         return ExitCode.CONFIG
     except TimeoutError as error:
         click.echo(f"{error}\nNothing has changed. To reload anyway: quorate reload --force", err=True)
@@ -126,9 +123,7 @@ def _request_reload(run_dir: Path, pid: int) -> tuple[str, ...]:
 
     request_id = os.urandom(8).hex()
     try:
-        reloading.request_reload(
-            run_dir, reloading.ReloadRequest(request_id, _build.installed_interpreter(), inherits_sockets=True)
-        )
+        reloading.request_reload(run_dir, reloading.ReloadRequest(request_id, _build.installed_interpreter()))
     except OSError as error:
         remedy = "run as root" if isinstance(error, PermissionError) else "nothing has changed; free some space there"
         raise ReloadFailed(f"{run_dir}: cannot be written: {error.strerror}; {remedy}") from None

@@ -27,11 +27,7 @@ from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
-from quorate.supervisor import reloading
 
-# Peers that run an older version consider an engine faulty if it exits after a shorter uptime than this
-# (see core/lost_nodes/engine_restarts).
-ENGINE_UPTIME_MIN_NS = 61 * SECOND
 _RETRY_SECONDS = 1.0
 _TIMEOUT_SECONDS = 30
 _IDLE_WAIT_MS = 5_000
@@ -123,21 +119,6 @@ class ReloadLock:
         status = self._send_request(protocol.StatusQuery(serial=1))
         if not isinstance(status, protocol.StatusReply) or status.cib is None:
             return "this node is not in the cluster yet"
-        reload_status, older_version_nodes = (
-            reloading.read_status(self._paths.run),
-            [node.name for node in status.nodes if node.has_manager and not node.supports_handovers],
-        )
-        if (
-            older_version_nodes
-            and reload_status is not None
-            and reload_status.engine_replaced_at
-            and clock.now() < reload_status.engine_replaced_at + ENGINE_UPTIME_MIN_NS
-        ):
-            return (
-                "the engine of this node was started again a moment ago, "
-                f"and {' '.join(older_version_nodes)} runs an older version, which considers an engine "
-                f"for faulty if it does not run for {ENGINE_UPTIME_MIN_NS // SECOND} s"
-            )
         return (
             in_words(objection_to_reload(Cib.parse(status.cib), status, self._settings, local_now()))
             or self._busy_reason()

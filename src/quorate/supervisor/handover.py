@@ -27,11 +27,10 @@ from .listeners import InheritedSocket
 FILE_NAME = "handover"
 # These stay pending until the new supervisor handles them.
 BLOCKED_SIGNALS = frozenset({*STOP_SIGNALS, signal.SIGHUP, signal.SIGCHLD})
-# The installed version may be an earlier release, so this imports the module by the name that all releases have.
 _BOOTSTRAP_SCRIPT = """\
 import os, sys, time
 try:
-    from quorate.host.supervisor.resumed import main
+    from quorate.supervisor.resumed import main
     supervisor = main(sys.argv[1])
 except BaseException:
     import traceback
@@ -64,7 +63,6 @@ class Handover(msgspec.Struct, frozen=True, kw_only=True):
     notify_socket: str = msgspec.field(name="notify")  # The address of systemd's notification socket.
     request_id: str = msgspec.field(name="request")  # The id of the reload request.
     children: tuple[ChildRecord, ...]
-    # Empty for a release that cannot inherit sockets; its processes bind their own.
     listeners: tuple[InheritedSocket, ...] = ()
 
 

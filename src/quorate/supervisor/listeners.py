@@ -61,7 +61,7 @@ class Listeners:
     def reserve_heartbeat_ports(self, addresses: Collection[Address]) -> None:
         """Reserve the heartbeat ports, so that no other program takes them while the heartbeat process restarts.
 
-        A reservation fails if the address is missing, or if a heartbeat process of an older release has bound the port.
+        A reservation fails if the address is missing, or if another program has bound the port.
         It is then retried at the next call.
         """
         for address in self._port_reservations.keys() - set(addresses):

@@ -29,8 +29,7 @@ class ReloadRequest(msgspec.Struct, frozen=True):
 
     request_id: str = msgspec.field(name="request")  # The id of the request.
     python: str  # The interpreter of the installation that should take over.
-    # Whether that installation can inherit the listening sockets.
-    inherits_sockets: bool = msgspec.field(default=False, name="takes_sockets")
+    takes_sockets: bool = True  # Without it, a supervisor of 0.5.0 would not hand over its listening sockets.
 
 
 class SupervisorStatus(msgspec.Struct, frozen=True):
@@ -39,8 +38,6 @@ class SupervisorStatus(msgspec.Struct, frozen=True):
     pid: int = msgspec.field(name="process")  # The supervisor's PID.
     version: str = FULL_VERSION
     format: int = HANDOVER_FORMAT
-    # When the engine (the membership and messaging process) was last restarted, in BOOTTIME ns; 0 if never.
-    engine_replaced_at: int = msgspec.field(default=0, name="engine_at")
     request_id: str = msgspec.field(default="", name="request")
     step: str = ""  # The step in progress.
     problems: tuple[str, ...] = ()  # What could not be done, and why.
@@ -86,7 +83,7 @@ def request_reload(run_dir: Path, request: ReloadRequest) -> None:
 
 
 def read_status(run_dir: Path) -> SupervisorStatus | None:
-    """Read the supervisor's status. Return None if no supervisor is running, or if it does not support reloading."""
+    """Read the supervisor's status. Return None if no supervisor has written one."""
     return _read_struct(run_dir / _STATUS_FILE, SupervisorStatus)
 
 

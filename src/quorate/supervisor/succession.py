@@ -32,7 +32,6 @@ from quorate.model import python
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import reloading
-from .adoption import is_adopted
 from .children import ChildProcess, send_signal
 from .handover import BLOCKED_SIGNALS, Handover, child_record, hand_over
 from .join_check import JoinCheck
@@ -112,10 +111,6 @@ class ProcessReplacement:
             self.step = name
             if name == "engine":
                 yield from self._replace_engine()
-            elif name in ("manager", "watchdog") and self._may_lack_renewals():
-                self.problems.append(
-                    f"the old {name} process keeps running, because the new one needs the new engine's renewals"
-                )
             elif name == "manager":
                 yield from self._replace_manager()
             elif name == "watchdog":
@@ -126,14 +121,6 @@ class ProcessReplacement:
             elif name != "scheduler":  # The scheduler is replaced together with the manager.
                 yield from self._replace_fork(name)
         self.step = ""
-
-    def _may_lack_renewals(self) -> bool:
-        """Return whether the node has a watchdog feeder and still runs the old engine.
-
-        The new feeder feeds the watchdog only while the engine sends it renewals, which prove contact with other nodes.
-        An old engine may not send them.
-        """
-        return "watchdog" in self._children and "engine" in self._old_pids and not self._is_replaced("engine")
 
     def _manager_view(self) -> int:
         """Return the current manager's view, one bit per node; 0 if it has not published one."""
@@ -226,7 +213,6 @@ class ProcessReplacement:
         self._children[name] = successor
         successor.program, successor.is_final, successor.standby_for = program, False, ""
         successor.started_at = self._now
-        successor.failure_times = [self._now]  # `quorate reload` takes this as the sign of a replaced engine.
         send_signal(successor.pid, START_SIGNAL)
         self.is_between_engines = False
 
@@ -320,24 +306,9 @@ class ReloadCoordinator:
                 return
             self._request = reload_request
             options = ["--config", str(self._config), "--format", str(reloading.HANDOVER_FORMAT)]
-            if any(child.pid and is_adopted(child.pid) for child in self._children.values()):
-                options.append("--adopted-processes")  # A release that could not watch them refuses this option.
-            # The installed version may be an earlier release, so use the module name that all releases have.
-            program = [
-                reload_request.python,
-                python.interpreter_options(),
-                "-m",
-                "quorate.host.supervisor.trial",
-                *options,
-            ]
+            program = [reload_request.python, python.interpreter_options(), "-m", "quorate.supervisor.trial", *options]
             self._children[_TRIAL_CHILD] = ChildProcess(_TRIAL_CHILD, program, is_final=True)
             self._start_child(self._children[_TRIAL_CHILD])
-        else:
-            engine = self._children["engine"]
-            engine_replaced_at = engine.started_at if engine.failure_times else 0
-            self._reloads.update_status(
-                msgspec.structs.replace(self._reloads.status, engine_replaced_at=engine_replaced_at)
-            )
 
     @property
     def is_replacing_engine(self) -> bool:
@@ -395,14 +366,13 @@ class ReloadCoordinator:
                 child_record(child) for child in self._children.values() if child.pid and not child.is_final
             )
             config, notify_socket = str(self._config), self._notify_socket
-            listeners = self._listeners.sockets_to_hand_over() if reload_request.inherits_sockets else ()
             handover = Handover(
                 config=config,
                 lock_fd=self._lock_fd,
                 notify_socket=notify_socket,
                 request_id=reload_request.request_id,
                 children=children,
-                listeners=listeners,
+                listeners=self._listeners.sockets_to_hand_over(),
             )
             hand_over(self._run_dir, reload_request.python, handover)
         except OSError as error:

@@ -449,7 +449,7 @@ class Supervisor:
         """Bind the missing ports. A child whose port was in use by another program is restarted once the port is free."""
         self._listeners.reserve_heartbeat_ports(self._heartbeat_addresses())
         if self._reload_coordinator is not None and self._reload_coordinator.is_replacing:
-            return  # A process of an older release may have bound the port itself.
+            return  # The children are being replaced anyway.
         for child in self._children.values():
             if child.pid and not child.is_restart_requested and self._listeners.bind_missing(child.listen_addresses):
                 child.is_restart_requested = True
@@ -519,7 +519,6 @@ class Supervisor:
                     name, [*program, "--tolerant"] if name == "engine" else program
                 )
                 self._start_child(child)
-            child.failure_times = [now]  # `quorate reload` takes this as the sign of a replaced engine.
         if spare is not None:
             send_signal(spare.pid, signal.SIGKILL)
 

@@ -2,7 +2,7 @@
 
 The check imports every module that the node's processes import, and reads the files that they read. `quorate reload`
 runs it first, so that it can explain a failure. The supervisor (the parent of the node's processes) then repeats it,
-with the interpreter and environment that the new supervisor would get.
+with the interpreter and environment that the new supervisor would get. It then also checks the `floor`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from quorate.model.files import authkey
 from quorate.model.state.files import GENERATION_NAME, decode_generation
 from quorate.model.words import in_words
 
-from . import preloading, reloading
+from . import floor, preloading, reloading
 
 EXIT_CONFIGURATION = 78
 _PROGRAM_MODULES = ("quorate.host.disk.service", "quorate.host.watchdog.feeder", "quorate.host.alerts.receiver")
@@ -113,16 +113,18 @@ def main(arguments: list[str] | None = None) -> int:
     )
     parser.add_argument("--config", required=True)
     parser.add_argument("--format", type=int, required=True)
-    parser.add_argument(
-        "--adopted-processes", action="store_true", help="some processes are not children of the supervisor"
-    )
+    parser.add_argument("--adopted-processes", action="store_true", help="ignored; a supervisor of 0.5.0 may pass it")
     options = parser.parse_args(arguments)
     # The new version runs from a private copy of the installed files. Make that copy now, while the old supervisor
     # still guards the node. If copying fails, the new supervisor logs a warning.
     builds.pin_to_copy()
     try:
-        check_can_take_over(Path(options.config), options.format)
-    except TrialError as error:
+        node_settings = check_can_take_over(Path(options.config), options.format)
+        status = reloading.read_status(places.places(node_settings).run)
+        if status is None:
+            raise TrialError("The running supervisor has not reported its version")
+        floor.check_floor(node_settings, status.version)  # The command has shown any warning.
+    except (TrialError, floor.FloorError) as error:
         print(error, file=sys.stderr)
         return EXIT_CONFIGURATION
     return 0

@@ -9,11 +9,12 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from unittest.mock import Mock
 
 import click
+import msgspec
 import pytest
 from click.testing import CliRunner
 
@@ -27,7 +28,10 @@ from quorate.host.state import state_format
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.supervisor import handover, reloading, trial
+from quorate.model.rule_versions import OLDEST_RELEASE
+from quorate.model.settings import Settings
+from quorate.model.words import in_words
+from quorate.supervisor import floor, handover, reloading, trial
 from quorate.supervisor.children import ChildProcess
 from quorate.supervisor.succession import ProcessReplacement
 from tests import build
@@ -70,37 +74,46 @@ def said(config: Path) -> str:
     return done.output
 
 
-STRAY_PLUG = build.cib_xml(
-    build.primitive("power", build.parameters("power", plug="1", pcmk_host_map="r1:2"), "stonith:fence_apc")
-    + build.primitive("r1", agent="ocf:pacemaker:remote"),
-    nodes=1,
-).encode()
+def status_with(*peers: protocol.NodeInfo, recorded: str = "n1 n2 n3") -> protocol.StatusReply:
+    """Return the status of n1. The nodes in `recorded` have been members at a time when no member was below the floor."""
+    states = "".join(f'<node_state id="{name[1]}" uname="{name}" machine="virtual"/>' for name in recorded.split())
+    cib = CIB.replace(b"<status/>", f"<status>{states}</status>".encode())
+    return protocol.StatusReply(serial=1, node="n1", cib=cib, configuration_synced=True, nodes=(peer("n1"), *peers))
 
 
-@pytest.mark.parametrize(
-    ("version", "options", "cibs", "expected_steps", "expected_text"),
-    [
-        ("0.1.0", [], [STRAY_PLUG], [], "error: power: Its plug= is now obeyed"),
-        ("0.1.0", [], [CIB, STRAY_PLUG], ["acquire", "release"], "Nothing has changed"),
-        ("0.1.0", [], [None, CIB], ["acquire", "reload", "release"], ""),
-        ("0.1.0", ["--force"], [STRAY_PLUG], ["force_claim", "reload", "release"], "warning: power: "),
-        ("0.1.0", ["--force"], [None], ["force_claim", "reload", "release"], "no precondition of the upgrade was"),
-        ("0.1.0", ["--force"], [b"<"], ["force_claim", "reload", "release"], "Not all preconditions"),
-        (FULL_VERSION, [], [], ["acquire", "reload", "release"], ""),
-    ],
-    ids=["refused", "changed-meanwhile", "late-answer", "forced", "no-answer", "failed-check", "same-version"],
-)
-def test_preconditions_are_checked_before_anything_changes(
-    config: Path,
-    monkeypatch: pytest.MonkeyPatch,
-    version: str,
-    options: list[str],
-    cibs: list[bytes | None],
-    expected_steps: list[str],
-    expected_text: str,
-) -> None:
+def peer(name: str, *, is_online: bool = True, release: str = "", boot_id: str = "boot") -> protocol.NodeInfo:
+    return protocol.NodeInfo(
+        id=int(name[1]),
+        name=name,
+        in_view=is_online,
+        has_manager=is_online,
+        synced=is_online,
+        boot_id=boot_id,
+        feature_set="",
+        votes=1,
+        relative_release=release,
+    )
+
+
+AT_FLOOR = f"{OLDEST_RELEASE}+g0"
+SAME = status_with(peer("n2"), peer("n3", release="newer"))
+OLDER = status_with(peer("n2", release="older"), peer("n3", release="older"), recorded="")
+ABSENT = peer("n2", is_online=False)
+NEVER_SEEN = peer("n2", is_online=False, boot_id="")
+# The running version, the manager's replies, and the nodes that the refusal names.
+REFUSALS = {
+    "own-release": ("0.4.0+gc1dfdbae", [], "n1 runs one"),
+    "members": (AT_FLOOR, [OLDER], "n2 and n3 run one"),
+    "kept-out": (AT_FLOOR, [status_with(msgspec.structs.replace(NEVER_SEEN, supports_remotes=False))], "n2 runs one"),
+    "absent-voter": (AT_FLOOR, [status_with(ABSENT, peer("n3"), recorded="n1 n3")], "n2 runs one, or was last seen"),
+}
+
+
+def pose_as(
+    config: Path, monkeypatch: pytest.MonkeyPatch, version: str, replies: Sequence[protocol.StatusReply]
+) -> list[str]:
+    """Let the node run this version and give these replies. Return a list that collects the steps of a reload."""
     reloading.ReloadFiles(config.parent / "run").update_status(reloading.SupervisorStatus(os.getpid(), version))
-    replies = (protocol.StatusReply(serial=1, cib=cib) if cib else None for cib in cibs)
     steps: list[str] = []
 
     def record(step: str) -> Callable[..., tuple[()]]:
@@ -110,14 +123,67 @@ def test_preconditions_are_checked_before_anything_changes(
 
         return run
 
-    monkeypatch.setattr("quorate.supervisor.preconditions.gathering.ask", lambda *_: next(replies))
+    monkeypatch.setattr(floor, "ask", Mock(side_effect=replies))
     monkeypatch.setattr("quorate.cli.reload._request_reload", record("reload"))
     monkeypatch.setattr("quorate.cli.reload_lock.ReloadLock.wait_for_probes", lambda _, is_forced: None)
     for method in ("acquire", "force_claim", "release"):
         monkeypatch.setattr(f"quorate.cli.reload_lock.ReloadLock.{method}", record(method))
+    return steps
+
+
+@pytest.mark.parametrize("options", [[], ["--force"]])
+@pytest.mark.parametrize("case", REFUSALS)
+def test_a_release_below_the_floor_is_refused_before_anything_changes(
+    config: Path, monkeypatch: pytest.MonkeyPatch, case: str, options: list[str]
+) -> None:
+    version, replies, nodes = REFUSALS[case]
+    steps = pose_as(config, monkeypatch, version, replies)
     result = CliRunner().invoke(reload, ["--config", str(config), *options], standalone_mode=False)
-    assert (steps, result.return_value) == (expected_steps, 0 if "reload" in expected_steps else 78), result
-    assert expected_text in result.output if expected_text else result.output.startswith("n1 runs version")
+    assert (steps, result.return_value) == ([], 78), result
+    for text in (nodes, f"install {OLDEST_RELEASE} on every node", "whole cluster stopped", "Nothing has changed."):
+        assert text in result.output
+    assert "--force" not in result.output
+
+
+@pytest.mark.parametrize("case", REFUSALS)
+def test_the_trial_refuses_it_too_because_the_command_of_an_older_release_does_not(
+    config: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], case: str
+) -> None:
+    version, replies, nodes = REFUSALS[case]
+    pose_as(config, monkeypatch, version, replies)
+    monkeypatch.setattr(trial.builds, "pin_to_copy", lambda: "")
+    assert trial.main(["--config", str(config), "--format", "1", "--adopted-processes"]) == 78
+    assert nodes in capsys.readouterr().err
+
+
+def test_an_older_node_that_joins_during_the_wait_is_noticed(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    steps = pose_as(config, monkeypatch, AT_FLOOR, [SAME, OLDER])
+    assert "n2 and n3 run one" in said(config) and steps == ["acquire", "release"]
+
+
+@pytest.mark.parametrize(
+    ("version", "reply", "is_unknown"),
+    [
+        pytest.param(AT_FLOOR, SAME, False, id="members"),
+        pytest.param(AT_FLOOR, status_with(ABSENT), False, id="absent-at-the-floor"),
+        pytest.param(AT_FLOOR, status_with(NEVER_SEEN, recorded="n1"), True, id="never-seen"),
+        pytest.param(AT_FLOOR, status_with(ABSENT, recorded=""), True, id="machines-of-unknown-kind"),
+        pytest.param("0.10.0", OLDER, False, id="older-is-not-below-the-floor"),
+        pytest.param(FULL_VERSION, OLDER, False, id="same-build"),
+    ],
+)
+def test_other_reloads_go_ahead_and_warn_of_an_unknown_release(
+    config: Path, monkeypatch: pytest.MonkeyPatch, version: str, reply: protocol.StatusReply, is_unknown: bool
+) -> None:
+    steps = pose_as(config, monkeypatch, version, [reply, reply])
+    result = CliRunner().invoke(reload, ["--config", str(config)], standalone_mode=False)
+    assert (steps, result.return_value) == (["acquire", "reload", "release"], 0), result
+    assert result.output.count("warning: The release of n2 is unknown") == is_unknown
+
+
+def test_a_manager_that_does_not_answer_leaves_the_other_nodes_unknown(tmp_path: Path) -> None:
+    pair = Settings.parse(build.settings_toml(SETTINGS, nodes=2, network="127.0.0").format(tmp_path), "quorate.toml")
+    assert in_words(floor.check_floor(pair, AT_FLOOR)).startswith("The release of n2 is unknown")
 
 
 def test_a_sound_installation_can_take_over(config: Path) -> None:
@@ -157,13 +223,13 @@ def test_a_supervisor_that_hands_over_something_else_is_not_replaced(config: Pat
     assert "their handover formats differ (format 99, here 1). Use maintenance" in said(config)
 
 
-def test_a_node_that_is_too_old_and_one_that_does_not_run(config: Path) -> None:
+def test_a_node_without_a_status_and_one_that_does_not_run(config: Path) -> None:
     status_file = config.parent / "run" / "supervisor"
     # Left by an earlier run, whose PID now belongs to another process.
     status_file.write_text(status_file.read_text().replace(str(os.getpid()), "1"))
-    assert "it is older than `quorate reload`" in said(config)
+    assert "has not reported its version" in said(config)
     status_file.unlink()
-    assert "it is older than `quorate reload`. Upgrade this node with maintenance once" in said(config)
+    assert "upgrade with the whole cluster stopped" in said(config)
     (config.parent / "run" / "supervisor.lock").write_text("999999999\n")
     assert "quorate does not run on this node; start it: systemctl start quorate" in said(config)
 
