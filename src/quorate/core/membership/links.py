@@ -97,7 +97,6 @@ class Peer(msgspec.Struct):
     goodbye_run: int = 0  # the run that sent a good-bye
     is_heard: bool = False
     barred_until: int = 0  # its links stay on probation at least until then
-    is_paced_by_token: bool = False  # its release derives all intervals from the token, however long that is
     is_silent: bool = False  # it still counts as heard, but its beats are overdue on all links
 
     @property
@@ -203,26 +202,18 @@ class FailureDetector:
         link.is_suspect = link.is_quiet = peer.is_silent = False
         return changes
 
-    def pace_ns_of(self, peer: Peer) -> int:
-        return self._configuration.token_ns if peer.is_paced_by_token else self._configuration.pace_ns
-
-    @property
-    def slowest_pace_ns(self) -> int:
-        """The pace for the waits that must end together on all nodes, including those of an older release."""
-        if self._configuration.is_patient and any(peer.is_paced_by_token for peer in self.peers.values()):
-            return self._configuration.token_ns
-        return self._configuration.pace_ns
-
     def _count_probation_beat(self, peer: Peer, link: PeerLink, now: int) -> bool:
         """Count a beat on a link that is down, and return whether the link has passed its probation."""
-        if link.probation_beats and now - link.heard_at > self.pace_ns_of(peer) // 2:
+        if link.probation_beats and now - link.heard_at > self._configuration.pace_ns // 2:
             link.probation_beats = 0
         if link.probation_beats == 0 and link.probation_since != -1:
             link.probation_since = now
         link.probation_beats += 1
         if link.probation_beats < PROBATION_BEATS:
             return False
-        return link.probation_since == -1 or now >= max(link.probation_since + self.slowest_pace_ns, peer.barred_until)
+        return link.probation_since == -1 or now >= max(
+            link.probation_since + self._configuration.pace_ns, peer.barred_until
+        )
 
     def on_goodbye(self, node: NodeId, now: int) -> list[LinkChange]:
         peer = self.peers[node]
@@ -235,10 +226,9 @@ class FailureDetector:
             return []
         changes: list[LinkChange] = []
         timeout_ns = self.silence_timeout_ns
+        pace_ns, silent_after_ns = self._configuration.pace_ns, self._configuration.silent_after_ns
         for peer in self.peers.values():
-            pace_ns = self.pace_ns_of(peer)
             peer.is_silent = self._configuration.is_patient
-            silent_after_ns = self._configuration.silent_after_ns * pace_ns // self._configuration.pace_ns
             for link in peer.links.values():
                 link.is_suspect = now - link.heard_at > SUSPECT_BEATS * pace_ns // 10
                 link.is_quiet = now - link.heard_at >= pace_ns

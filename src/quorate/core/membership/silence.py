@@ -48,7 +48,7 @@ def are_reports_in_doubt(detector: FailureDetector, neighbourhood: Neighbourhood
 def removable_members(
     members: Sequence[NodeId], echoed_at: Mapping[int, int], detector: FailureDetector, neighbourhood: Neighbourhood
 ) -> tuple[group.SilentPeer, ...]:
-    """Return the silent ones among the other members, or none if a member's release would not follow an early loss."""
+    """Return the silent ones among the other members, or none if a member would not follow an early loss."""
     peers = [detector.peers[node] for node in members if detector.hears(node)]
     if not all(neighbourhood.flags_of(peer.node) & wire.FLAG_PATIENT for peer in peers):
         return ()

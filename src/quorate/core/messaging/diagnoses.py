@@ -57,7 +57,7 @@ class NetworkDiagnoses:
         self._diagnosed_at.pop(("send-error", None, link), None)
 
     def diagnose_links(self, now: int) -> None:
-        limit = 2 * self._detector.slowest_pace_ns
+        limit = 2 * self._configuration.pace_ns
         for node, peer in self._detector.peers.items():
             for name, link in peer.links.items():
                 if name == group.FORWARDED_LINK:
@@ -83,7 +83,7 @@ class NetworkDiagnoses:
 
         A missing or late small beat resets the count, because it indicates ordinary packet loss.
         """
-        number, period = beat.number, padded_heartbeat_period(self._detector.pace_ns_of(self._detector.peers[peer]))
+        number, period = beat.number, padded_heartbeat_period(self._configuration.pace_ns)
         missing_count = number - link.beat_number - 1
         if missing_count == 1 and ((number - 1) % period == 0 or beat.flags & wire.FLAG_FOLLOWS_LARGE):
             link.large_beats_lost += 1

@@ -64,7 +64,6 @@ from quorate.core.messaging.rounds import KEEP_HEARD_MEMBERS_NS, ViewChangeProto
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.settings.agreed import AgreedSettings, AgreedSettingsError
-from quorate.model.settings.token_beyond_pace import PACE_MS_MAX
 
 ENGINE_NAME = "heartbeat"
 GOODBYE_COPIES = 3
@@ -597,7 +596,6 @@ class HeartbeatEngine:
             beat.settings_epoch,
             beat.token_ms,
         )
-        peer_state.is_paced_by_token = not (beat.flags & wire.FLAG_PATIENT or 0 < beat.token_ms <= PACE_MS_MAX)
         if beat.token_ms and beat.settings_epoch < self._changeover.target.epoch:
             self._send_settings(peer, now)
         link_kind_code = beat.flags >> wire.METHOD_SHIFT & 7

@@ -273,7 +273,7 @@ class ViewChangeProtocol:
         if self._wrongly_dropped_members(self._desired_members, now):
             return None
         is_agreed = self._neighbourhood.do_members_agree(self._desired_members)
-        pace_ns = self._detector.slowest_pace_ns
+        pace_ns = self._configuration.pace_ns
         hold_ns = (configuration.hold_down_ns + self._detection_skew_ns()) * pace_ns // configuration.pace_ns
         hold_until = self._desired_since + hold_ns
         if view is None and len(self._desired_members) < len(configuration.nodes):
