@@ -4,9 +4,6 @@ The two ends first run a handshake (`quorate.base.handshake`), authenticated wit
 invite` shows. They then exchange encrypted, length-prefixed messages. In error messages, "it" is the peer. Recorded
 traffic cannot be decrypted, even by someone who learns the code later.
 
-The legacy protocol, up to version 0.1.0, derived its session keys from the code alone. A peer that speaks it is
-recognized by its first bytes. It does not get the cluster key, and is told that the versions differ.
-
 Any protocol violation ends the exchange, with `ChannelError`, or with `AuthenticationError` for data that fails
 authentication.
 """
@@ -24,8 +21,6 @@ from quorate.base.handshake import HELLO_BYTES, MAGIC_BYTES
 from quorate.model.messages import enrolment
 
 PROTOCOL_ID = handshake.ProtocolId(b"quorate-enrol-2\n", b"quorate enrolment 2\0")
-LEGACY_MAGIC = b"quorate-enrol-1\n"
-LEGACY_HELLO_REST_BYTES = 32  # the number of bytes that follow the old magic, in either direction
 TIMEOUT_SECONDS = 20.0  # the time limit for one exchange, on both ends
 _T = TypeVar("_T")
 
@@ -57,8 +52,7 @@ class EnrolmentChannel:
             magic = await self._read_exactly(MAGIC_BYTES)
         except ChannelError:
             raise VersionMismatchError(
-                "it closed the connection at once: the invitation is over, or its quorate is older. Then install this version there first, "
-                "or copy quorate.toml and the key file by hand"
+                "it closed the connection at once: the invitation is over, or it has another version of quorate"
             ) from None
         if magic != PROTOCOL_ID.magic:
             raise VersionMismatchError(
@@ -72,16 +66,9 @@ class EnrolmentChannel:
         AuthenticationError, ChannelError.
         """
         magic = await self._read_exactly(MAGIC_BYTES)
-        if magic == LEGACY_MAGIC:
-            await self._read_exactly(LEGACY_HELLO_REST_BYTES)  # closing with unread data would reset the connection
-            self._writer.write(PROTOCOL_ID.magic + bytes(LEGACY_HELLO_REST_BYTES))
-            raise VersionMismatchError(
-                "its quorate is older, and a recording of the exchange could be decrypted later. Nothing was given to it. "
-                "Install this version there, and run the same command again"
-            )
         if magic != PROTOCOL_ID.magic:
             raise VersionMismatchError("it does not use this version's invitation protocol")
-        self._writer.write(magic)  # so that the new node can tell a wrong code from an older version
+        self._writer.write(magic)  # so that the new node can tell a wrong code from another version
         hello = magic + await self._read_exactly(HELLO_BYTES - MAGIC_BYTES)
         reply, secret, self._cipher = handshake.respond(PROTOCOL_ID, hello, [handshake.Secret(code) for code in codes])
         self._writer.write(reply[MAGIC_BYTES:])

@@ -490,16 +490,14 @@ def test_a_recorded_invitation_cannot_be_decrypted_with_the_code_later(tmp_path:
         again.finish(inviter[: handshake.HELLO_BYTES])
 
 
-def test_an_older_version_gets_no_key_and_both_sides_say_why(tmp_path: Path) -> None:
-    """The older version sends its own hello, and expects a reply of the same length."""
-
+def test_another_protocol_version_gets_no_key(tmp_path: Path) -> None:
     async def run() -> tuple[Both, bytes]:
         both = Both(tmp_path, ["n2"])
         answers = []
 
         async def visits() -> None:
             reader, writer = await asyncio.open_connection("127.0.0.1", both.port, local_addr=("127.0.0.2", 0))
-            writer.write(b"quorate-enrol-1\n" + bytes(32))
+            writer.write(b"quorate-enrol-9\n")
             answers.append(await reader.read())
             writer.close()
             await both.fetch("n2")  # the code is still valid
@@ -508,28 +506,19 @@ def test_an_older_version_gets_no_key_and_both_sides_say_why(tmp_path: Path) -> 
         return both, answers[0]
 
     both, answer = asyncio.run(run())
-    # The older version then reports that the invitation protocol differs.
-    assert len(answer) == 48 and not answer.startswith(b"quorate-enrol-1\n")
-    assert (
-        "its quorate is older" in both.said[0]
-        and "Install this version there" in both.said[0]
-        and both.invitation.wrong_code_count == 0
-    )
+    assert answer == b"" and both.invitation.wrong_code_count == 0
+    assert "does not use this version's invitation protocol" in both.said[0]
 
 
-def test_an_older_version_that_invites_is_not_asked_for_the_key(tmp_path: Path) -> None:
-    """The older version closes the connection after reading a hello of the length that it knows."""
-
-    async def older(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+def test_an_inviter_that_closes_at_once_is_not_asked_for_the_key(tmp_path: Path) -> None:
+    async def close(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readexactly(48)
         writer.close()
 
     async def run() -> None:
         both = Both(tmp_path, ["n2"])
-        async with await asyncio.start_server(older, "127.0.0.1", both.port):
-            with pytest.raises(
-                CommandFailed, match="its quorate is older. Then install this version there first"
-            ) as caught:
+        async with await asyncio.start_server(close, "127.0.0.1", both.port):
+            with pytest.raises(CommandFailed, match="the invitation is over, or it has another version") as caught:
                 await both.fetch("n2")
             assert caught.value.code == Exit.PROTOCOL
 
