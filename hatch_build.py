@@ -3,7 +3,7 @@
 The version is RELEASE+TIME.gCOMMIT, where TIME is the time of the commit in UTC. pip skips a version that is installed
 already, so two builds of one release need different versions. Without git information, the version is the release.
 
-A wheel also gets the manual with its forwarding pages, but without the developers' pages. All packages take it from there.
+A wheel also gets the manual, without the developers' pages. All packages take it from there.
 """
 
 from __future__ import annotations
@@ -55,17 +55,11 @@ class GeneratedFilesHook(BuildHookInterface):
         self._add_commit(build_data)
         if self.target_name == "wheel":
             self._add_manual(build_data)
-            self._add_forwarding_pages(build_data)
 
     def _add_manual(self, build_data: dict[str, Any]) -> None:
         for part in sorted(_TOP.glob("docs/*")):
             if part.name not in _DEVELOPER_PARTS:
                 build_data["shared_data"][str(part)] = f"{_MANUAL_DIR}/{part.name}"
-
-    def _add_forwarding_pages(self, build_data: dict[str, Any]) -> None:
-        pages = runpy.run_path(str(_TOP / "packages/forwarding_pages.py"))["format_pages"]()
-        for name, text in pages.items():
-            build_data["shared_data"][self._write_file(name, text)] = f"{_MANUAL_DIR}/{name}"
 
     def _add_commit(self, build_data: dict[str, Any]) -> None:
         if not _COMMIT or (_PACKAGE_DIR / _COMMIT_FILE).exists():  # An unpacked sdist has the file already.
@@ -76,7 +70,6 @@ class GeneratedFilesHook(BuildHookInterface):
     def _write_file(self, name: str, text: str) -> str:
         """Write a temporary file, and return its path."""
         file = Path(self._directory.name, name)
-        file.parent.mkdir(exist_ok=True)
         file.write_text(text, "utf-8")
         file.chmod(0o644)
         return str(file)

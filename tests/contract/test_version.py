@@ -18,7 +18,7 @@ from quorate._version import FULL_VERSION
 from tests import REPO_ROOT
 
 needs_git = pytest.mark.skipif(shutil.which("git") is None, reason="git is not installed")
-BUILD_FILES = ("pyproject.toml", "hatch_build.py", "packages/forwarding_pages.py", "README.md", "LICENSE", "NOTICE")
+BUILD_FILES = ("pyproject.toml", "hatch_build.py", "README.md", "LICENSE", "NOTICE")
 MODULES = (
     "__init__.py",
     "_build.py",

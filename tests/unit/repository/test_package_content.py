@@ -16,7 +16,7 @@ from pathlib import Path
 import markdown
 import pytest
 
-from packages import content, forwarding_pages, metadata
+from packages import content, metadata
 from packages.debian import build, source
 from packages.rpm import build as rpm_build
 from tests import REPO_ROOT
@@ -44,14 +44,13 @@ def files_below(directory: Path) -> dict[Path, bytes]:
 
 
 def test_the_manual_is_there_once_and_unchanged_without_the_developers_pages(root: Path) -> None:
-    generated_pages = {Path(name): text.encode() for name, text in forwarding_pages.format_pages().items()}
     pages = {
         path: text
         for path, text in files_below(REPO_ROOT / "docs").items()
         if path.parts[0] not in ("dev", "decisions")
     }
-    assert files_below(root / "usr/share/doc/quorate") == pages | generated_pages
-    assert '%doc "/usr/share/doc/quorate/fencing.md"' in rpm_build.files_section(root)
+    assert files_below(root / "usr/share/doc/quorate") == pages
+    assert '%doc "/usr/share/doc/quorate/setup/fencing.md"' in rpm_build.files_section(root)
     assert not (root / "usr/lib/quorate/share/doc").exists()
     assert '%doc "/usr/share/doc/quorate/setup/fencing.md"' in rpm_build.files_section(root)
 
