@@ -27,7 +27,6 @@ DIFFERENCES = {
     "ban of a role": Difference(
         "text", r"[-+]   \* no-promotion\tprevents dbs from running (in Promoted role|as promoted) on node2"
     ),
-    "constraints of 0.4": Difference("crm_ticket.*xml -c", r"\+ /(xpath-query|rsc_ticket)\b|invalid by the schema"),
     "attribute of 0.4": Difference("crm_ticket.*xml -G", r"\+ /attribute\b|- /tickets\b"),
     "wrapped constraints": Difference(
         "text -c( -t held)?$", r"[-+] +</?(xpath-query|rsc_ticket|resource_set|resource_ref)\b"

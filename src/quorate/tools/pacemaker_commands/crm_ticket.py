@@ -186,14 +186,10 @@ def _print_states(output: CommandOutput, states: list[etree._Element], ticket: s
 
 
 def _print_constraints(output: CommandOutput, constraints: list[etree._Element]) -> int:
-    """Print rsc_ticket elements. XML output has them twice: as quorate 0.4 prints them, and as Pacemaker 3 does."""
-    _print_element(
-        output,
-        "Constraints XML:",
-        constraints[0] if len(constraints) == 1 else _wrap_elements("xpath-query", constraints),
-    )
+    """Print rsc_ticket elements. XML output has them below their tickets, as in Pacemaker 3."""
     if not output.is_xml:
-        return 0
+        element = constraints[0] if len(constraints) == 1 else _wrap_elements("xpath-query", constraints)
+        return _print_element(output, "Constraints XML:", element)
     tickets, resources = output.add_element("tickets"), output.add_element("resources")
     for constraint in constraints:
         ticket = etree.SubElement(tickets, "ticket", id=constraint.get("ticket", ""))

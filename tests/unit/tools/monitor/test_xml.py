@@ -89,13 +89,13 @@ def test_an_attribute_of_a_ticket_keeps_its_released_place(options: str, value: 
 
 
 @pytest.mark.parametrize(
-    ("ticket", "released_parent", "constraints", "resources"),
-    [("held", "xpath-query", ["web-needs", "dbs-need"], ["web", "dbs"]), ("paused", ".", ["set-needs"], ["idle"])],
+    ("ticket", "constraints", "resources"),
+    [("held", ["web-needs", "dbs-need"], ["web", "dbs"]), ("paused", ["set-needs"], ["idle"])],
 )
-def test_constraints_of_a_ticket_are_where_either_program_has_put_them(
-    ticket: str, released_parent: str, constraints: list[str], resources: list[str]
+def test_constraints_of_a_ticket_are_only_below_their_ticket(
+    ticket: str, constraints: list[str], resources: list[str]
 ) -> None:
     line = f"crm_ticket -c -t {ticket}"
     assert select(line, f"tickets/ticket[@id='{ticket}']/constraints/rsc_ticket/@id") == constraints
-    assert select(line, f"{released_parent}/rsc_ticket/@id") == constraints
+    assert select(line, ".//rsc_ticket/@id") == constraints
     assert select(line, "resources/resource/@id") == resources
