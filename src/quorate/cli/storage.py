@@ -134,16 +134,6 @@ def status_as_json(set_states: Sequence[StorageSetState]) -> dict[str, object]:
     }
 
 
-class _ExportChoice(_Choice):
-    """The type of `--export`. It still accepts `drbd`, as release 0.1.0 did, but does not offer it.
-
-    Moving a DRBD-exported set has never been tested while a client is writing.
-    """
-
-    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        return value if value == arguments.ExportProtocol.DRBD.value else super().convert(value, param, ctx)
-
-
 @click.group(context_settings=HELP_SETTINGS)
 def storage() -> None:
     """Create, show, change and give back the RAID sets of two controllers that share disks."""
@@ -171,7 +161,7 @@ for subcommand in storage_changes.COMMANDS:
     help="A volume on the set. Use the option once for each volume.",
 )
 @click.option("--home", metavar="CONTROLLER", help="The controller where the set normally runs.")
-@click.option("--export", type=_ExportChoice(["iscsi", "nfs"]), required=True, help="How clients use the volumes.")
+@click.option("--export", type=_Choice(["iscsi", "nfs"]), required=True, help="How clients use the volumes.")
 @click.option(
     "--port",
     "ports",
@@ -221,9 +211,6 @@ def create(
     if not home:
         raise arguments.refusal_error("a set needs a home, the controller where it belongs: --home CONTROLLER")
     virtual_ip = arguments.parse_address(address, export_type)
-    if export_type is arguments.ExportProtocol.DRBD:
-        warning = "moves of such a set were never tested while somebody writes to it; test them before you rely on it"
-        click.echo(f"warning: --export drbd is no longer offered: {warning}", err=True)
     request = arguments.CreateSetRequest(
         name=arguments.parse_set_name(name),
         disks=arguments.parse_disks(disks),

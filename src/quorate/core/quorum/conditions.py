@@ -12,9 +12,6 @@ from __future__ import annotations
 
 import enum
 
-# Earlier releases defined this function here, and scripts import it by this path.
-from .stop_timeouts import longest_stop_ms as longest_stop_ms
-
 
 class Presence(enum.Enum):
     """The status of a node in the replicated state."""

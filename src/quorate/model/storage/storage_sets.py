@@ -24,13 +24,7 @@ from ..values import score_or_zero
 
 Element = etree._Element
 # agent types
-RAID_AGENT, VOLUME_FRONT_AGENT, PORT_AGENT, ETHMONITOR_AGENT, DRBD_AGENT = (
-    "makeRAID",
-    "VolumeFront",
-    "NetworkPort",
-    "ethmonitor",
-    "drbd",
-)
+RAID_AGENT, VOLUME_FRONT_AGENT, PORT_AGENT, ETHMONITOR_AGENT = "makeRAID", "VolumeFront", "NetworkPort", "ethmonitor"
 # More agent types. `NFS_STATE_AGENT` carries the NFS clients' open files and locks across a failover.
 FILESYSTEM_AGENT, NFS_EXPORT_AGENT, NFS_STATE_AGENT = "Filesystem", "exportfs", "NfsClients"
 VIRTUAL_IP_AGENTS = ("IPaddr2", "address")

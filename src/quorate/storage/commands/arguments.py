@@ -31,7 +31,6 @@ class ExportProtocol(enum.Enum):
 
     ISCSI = "iscsi"
     NFS = "nfs"
-    DRBD = "drbd"
 
 
 class VolumeRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -144,16 +143,13 @@ def parse_ports(values: Iterable[str]) -> tuple[str, ...]:
 
 
 def parse_address(text: str | None, export: ExportProtocol) -> ipaddress.IPv4Interface | ipaddress.IPv6Interface | None:
-    """Parse `--address`. NFS and DRBD require it, and iSCSI does not allow it."""
+    """Parse `--address`. NFS requires it, and iSCSI does not allow it."""
     if export is ExportProtocol.ISCSI:
         if text:
-            raise refusal_error(
-                "--address is for nfs and drbd: with iSCSI each controller is reached by its own addresses"
-            )
+            raise refusal_error("--address is for nfs: with iSCSI each controller is reached by its own addresses")
         return None
     if not text:
-        purpose = "clients mount from" if export is ExportProtocol.NFS else "the DRBD peer connects to"
-        raise refusal_error(f"--export {export.value} needs the address that {purpose}: --address ADDRESS/PREFIX")
+        raise refusal_error("--export nfs needs the address that clients mount from: --address ADDRESS/PREFIX")
     try:
         address = ipaddress.ip_interface(text)
     except ValueError:

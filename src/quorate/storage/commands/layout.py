@@ -72,8 +72,6 @@ def storage_set_commands(
                 commands += _new_iscsi_export_lines(request, volume, serials[volume.name], index, nodes)
         case ExportProtocol.NFS:
             commands += _nfs_group_lines(request, nodes, fsid)
-        case ExportProtocol.DRBD:
-            commands += _drbd_lines(request)
     return commands
 
 
@@ -282,44 +280,6 @@ def nfs_clients_line(resource_id: str, directories: Sequence[str], nodes: Sequen
         *_recurring_op("monitor", 5, MONITOR_TIMEOUT_SECONDS),
         *_op_timeouts(start=ACTION_TIMEOUT_SECONDS, stop=ACTION_TIMEOUT_SECONDS),
     ]
-
-
-def _drbd_lines(request: CreateSetRequest) -> Iterator[ShellCommand]:
-    """Yield the resources of a set that is exported by DRBD.
-
-    The DRBD peer is another cluster. This cluster runs a single instance on the set's node, behind a virtual IP that
-    moves with the set.
-    """
-    name, address_id = request.name, f"drbd-{request.md_number}"
-    yield _virtual_ip_line(request, address_id)
-    yield ["order", f"{name}-then-{address_id}", "Mandatory:", name, address_id]
-    yield ["colocation", f"{address_id}-where-{name}", "inf:", address_id, name]
-    for volume in request.volumes:
-        mirror = f"mirror-{name}-{volume.name}"
-        yield [
-            "primitive",
-            f"{mirror}-side",
-            "ocf:linbit:drbd",
-            "params",
-            f"drbd_resource={volume.name}",
-            *_recurring_op("monitor", 20, MONITOR_TIMEOUT_SECONDS),
-            "role=Promoted",
-            *_recurring_op("monitor", 30, MONITOR_TIMEOUT_SECONDS),
-            "role=Unpromoted",
-            *_op_timeouts(start=240, **dict.fromkeys(("stop", "promote", "demote", "notify"), ACTION_TIMEOUT_SECONDS)),
-        ]
-        yield [
-            "clone",
-            mirror,
-            f"{mirror}-side",
-            "meta",
-            "promotable=true",
-            "clone-max=1",
-            "notify=true",
-            "interleave=true",
-        ]
-        yield ["order", f"{address_id}-then-{mirror}", "Mandatory:", address_id, mirror]
-        yield ["colocation", f"{mirror}-where-{address_id}", "inf:", mirror, address_id]
 
 
 def _virtual_ip_line(request: CreateSetRequest, resource_id: str) -> ShellCommand:

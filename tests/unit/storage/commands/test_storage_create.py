@@ -15,7 +15,7 @@ from quorate.storage.commands.create import JOURNAL_BYTES_MIN, check_new_storage
 from quorate.storage.commands.devices import LocalDevices
 from quorate.tools.failure import CommandFailed, Exit
 from tests.unit.storage.commands.agents import install
-from tests.unit.storage.commands.controllers import BARE, DISKS, A, B, Controllers, call, in_order
+from tests.unit.storage.commands.controllers import BARE, DISKS, A, B, Controllers, call
 from tests.unit.storage.commands.machine import Machine
 from tests.waiting import PATIENCE_SECONDS
 
@@ -122,30 +122,6 @@ def test_files_are_served_by_a_group_whose_address_comes_last(pair: Controllers)
     assert numbers == ["1", "2"]
     starts = [act.split()[0] for act in pair.settle() if " start " in act]
     assert starts[-7:] == ["md11", *(member.get("id") for member in group)]
-
-
-def test_drbd_has_its_address_where_the_set_is(pair: Controllers) -> None:
-    words = (
-        "--disks",
-        DISKS,
-        "--volume",
-        "far",
-        "--home",
-        B,
-        "--export",
-        "drbd",
-        "--address",
-        "10.0.0.12/24",
-        "--port",
-        "wan",
-    )
-    done = call("create", "md12", *words, "--yes")
-    assert done.return_value == 0, done.stderr
-    for node in (A, B):
-        pair.port(node, "1", "wan")
-    done_then = pair.settle()
-    assert in_order(done_then, f"md12 start {B}", f"drbd-12 start {B}", f"mirror-md12-far-side start {B}")
-    assert pair.where("mirror-md12-far-side:0") == [B]
 
 
 def advised_seconds(root: str, primitive: etree._Element) -> dict[str, int]:
