@@ -318,7 +318,6 @@ class Reason(msgspec.Struct, frozen=True, kw_only=True):
     resource: str = ""
     node: str = ""
     score: int | None = None
-    is_former: bool = msgspec.field(default=False, name="former")  # It repeats another reason, with the codes of 0.2.0.
 
 
 class NodeReasons(msgspec.Struct, frozen=True, kw_only=True):

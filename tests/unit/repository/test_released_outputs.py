@@ -13,7 +13,9 @@ from tests.surface.outputs import Emission, find_losses
 
 # The deliberate differences from the last release, with their reasons. Each release empties this table.
 # A pattern is searched for in "situation: document path code".
-CORRECTIONS: dict[str, str] = {}
+CORRECTIONS = {
+    r" (reasons\.rc|reasons\.rc-why|why\.fail-count)$": "They repeated another cause, and the manual said to skip them.",
+}
 
 
 def test_no_released_code_or_field_is_lost(tmp_path: Path) -> None:

@@ -96,7 +96,7 @@ def _heading_notes(i18n: Localizer, resource: Resource, explanation: Why) -> Ite
         resource = replace(resource, text=_without_error(resource.text))
     is_crash_loop = resource.text is not None and resource.text.code == "outage.crash-loop"
     yield from resource_notes(i18n, resource, with_reason=explanation.text.level == "ok" or is_crash_loop)
-    reasons = {entry.text.text: entry for entry in explanation.reasons if not entry.is_former}
+    reasons = {entry.text.text: entry for entry in explanation.reasons}
     for entry in reasons.values():
         if entry.kind == "unmanaged" and not resource.is_managed:
             continue  # The notes above say so.
@@ -189,7 +189,7 @@ def _relevant_reasons(resource: Resource, node_reasons: NodeReasons) -> list[Rea
         "unmanaged": not resource.is_managed,
         "best": resource.state == "failed",  # The node with the best score may be the broken one.
     }
-    return [entry for entry in node_reasons.reasons if not entry.is_former and not is_omitted_by_kind.get(entry.kind)]
+    return [entry for entry in node_reasons.reasons if not is_omitted_by_kind.get(entry.kind)]
 
 
 def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) -> Element:

@@ -32,7 +32,6 @@ from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 from quorate.tools.explain import causes, drbd, text, trials
 from quorate.tools.explain.command import is_start_delayed_by_wait
-from quorate.tools.explain.former_codes import list_former_causes
 from quorate.tools.monitor.formatting import rc_text, result_message, status_text
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_bundle_connection, shown_state
 from quorate.tools.monitor.status import ShownFailure, failed_actions
@@ -249,7 +248,6 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
                 for advice in drbd.ways_out(schedule_result, rsc)
                 if isinstance(advice, Sentence)
             ),
-            *_reasons_from_causes(list_former_causes(obstacles)),
         ),
     )
 
@@ -325,7 +323,7 @@ def _node_reasons(
         node=name,
         verdict=best_candidate.verdict,  # type: ignore[arg-type]  # one of the four
         score=best_candidate.score,
-        reasons=_reasons_from_causes((*best_candidate.causes, *list_former_causes(best_candidate.causes))),
+        reasons=_reasons_from_causes(best_candidate.causes),
         moves=tuple(
             explanation_text(text.change_message(trial), _remedy_command(trial.remedy or ""))
             for trial in helpful_trials
@@ -347,7 +345,6 @@ def _reasons_from_causes(explained_causes: Iterable[causes.ExplainedCause]) -> t
             resource=cause.resource or "",
             node=cause.node or "",
             score=cause.score,
-            is_former=bool(cause.is_former),
         )
         for cause in dict.fromkeys(explained_causes)
     )

@@ -33,6 +33,8 @@ RETIRED_CODES = (
     "findings.address-no-lifetime",
     "findings.watchdog-short",
     "manager.node-after-node",
+    "reasons.rc",
+    "reasons.rc-why",
     "reports.address-restored",
     "reports.addresses-may-expire",
     "reports.wire-proving",

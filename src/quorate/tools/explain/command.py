@@ -25,7 +25,6 @@ from ..command_line.cib_text import parse_cib_root
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import causes, drbd, text, trials
-from .former_codes import explanation_for_programs, moves_for_programs
 
 
 def read_cib_from_file_or_cluster(call: Invocation, file: str | None) -> etree._Element:
@@ -146,8 +145,8 @@ def _json_fields(
 ) -> dict[str, object]:
     return {
         "resource": name,
-        "primitives": [msgspec.to_builtins(explanation_for_programs(explanation)) for explanation in explanations],
-        "moves": msgspec.to_builtins(moves_for_programs(moves)),
+        "primitives": [msgspec.to_builtins(explanation) for explanation in explanations],
+        "moves": msgspec.to_builtins(moves),
         "messages": [f"{message.level}: {message.text}" for message in messages],
         "waiting": msgspec.to_builtins(wait_reasons),
     }

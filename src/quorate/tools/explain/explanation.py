@@ -52,11 +52,6 @@ class ExplainedCause(msgspec.Struct, frozen=True, kw_only=True):
     is_permanent: bool = msgspec.field(default=False, name="lasts")
     # the underlying cause: why a needed resource does not run, or the last of several failures
     underlying_cause: ExplainedCause | None = msgspec.field(default=None, name="behind")
-    # What 0.2.0 gave as `localized_detail`, if that differs. `former_codes` turns it into a cause of its own.
-    former_detail: Sentence | msgspec.UnsetType = msgspec.field(default=msgspec.UNSET, name="former_said")
-    is_former: bool | msgspec.UnsetType = msgspec.field(
-        default=msgspec.UNSET, name="former"
-    )  # It repeats another cause.
 
 
 def fencing_cause(kind: str, node: str, reason: LocalizedText | None) -> ExplainedCause:
@@ -142,10 +137,7 @@ def newest_failures(resources: Iterable[Resource], node_index: int | None) -> li
 
 
 def _for_all_nodes(cause: ExplainedCause) -> ExplainedCause:
-    detail, former_detail = (
-        say("reasons.for-all", what=message or "") for message in (cause.localized_detail, cause.former_detail)
-    )
-    return replace(with_detail(cause, detail), former_detail=former_detail)
+    return with_detail(cause, say("reasons.for-all", what=cause.localized_detail or ""))
 
 
 def failures_of(cluster: Cluster, rsc: Resource) -> list[ExplainedCause]:
@@ -191,10 +183,7 @@ def with_result(cause: ExplainedCause, operation: Operation) -> ExplainedCause:
         result = say("reasons.said-code", why=result_message(parse_digits(rc), 0), code=rc)
     else:
         result = say("reasons.exit-code", code=rc)
-    cause = with_detail(cause, say("why.result", result=result, reason=reason) if reason else result)
-    return replace(
-        cause, former_detail=say("reasons.rc-why", rc=rc, why=reason) if reason else say("reasons.rc", rc=rc)
-    )
+    return with_detail(cause, say("why.result", result=result, reason=reason) if reason else result)
 
 
 # The details behind a cause: the attribute that a rule tests, a node's health, a lack of capacity, a missing promotion

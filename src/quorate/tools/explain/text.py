@@ -176,7 +176,7 @@ def _failure_message(cause: ExplainedCause, detail_text: LocalizedText, detail: 
     subject, resource, node = cause.subject or "", cause.resource or "", cause.node or ""
     match cause.kind:
         case "fail-count" if isinstance(detail_text, Sentence) and detail_text.code in _BAN_CODES:
-            return say("why.fail-count", subject=subject, detail=detail) if cause.is_former else detail_text
+            return detail_text
         case "fail-count":
             return say("why.fail-count", subject=subject, detail=detail)
         case "failure":
