@@ -11,13 +11,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.machines.previous_scheduler import COMMIT, unpack_previous
+from tests.machines.previous_scheduler import unpack_previous
 from tests.property.drawn.plans import needs_peer
 from tests.property.grid.cluster import CYCLE, Fact, Scheduler
 from tests.property.grid.judge import judge_cell
 from tests.property.grid.play import Outcome, play
 from tests.property.grid.schedulers import PACEMAKER, PREVIOUS, QUORATE, Cache
 from tests.property.grid.table import AXES, EVENTS, KINDS, LINKS, STATES, Cell, list_cells, name_cell
+from tests.releases import LAST_RELEASE
 
 QUICK_CELLS = (
     *(Cell(a=kind, link="on-top", event="node-loss") for kind in KINDS),
@@ -49,7 +50,7 @@ def test_a_cell_differs_from_the_peers_only_as_listed(cell: Cell) -> None:
     try:
         unpack_previous()
     except subprocess.CalledProcessError:
-        pytest.skip(f"the history of this checkout has no commit {COMMIT}: git fetch --unshallow")
+        pytest.skip(f"the history of this checkout has no commit {LAST_RELEASE}: git fetch --unshallow")
     assert list_faults(cell, PACEMAKER, PREVIOUS) == []
 
 

@@ -48,10 +48,10 @@ def judge_cell(cell: Cell, peers: Sequence[Scheduler], player: Callable[[Cell, S
 def _compare(cell: Cell, peer: str, outcomes: dict[str, Outcome], verdict: Verdict) -> None:
     for number, stage in enumerate(STAGES):
         facts = {name: outcome[number] for name, outcome in outcomes.items()}
-        difference = Difference(cell, stage, peer, facts[QUORATE.name], facts[peer], facts.get(PACEMAKER.name))
+        difference = Difference(cell, stage, facts[QUORATE.name], facts[peer], facts.get(PACEMAKER.name))
         unlisted = []
         for fact in difference.facts:
-            if name := next((policy.name for policy in POLICIES if policy.explains(difference, fact)), None):
+            if name := next((policy.name for policy in POLICIES[peer] if policy.explains(difference, fact)), None):
                 verdict.policies.add(f"{peer}: {name}")
             else:
                 unlisted.append(f"{'+' if difference.is_extra(fact) else '-'}{fact}")

@@ -18,13 +18,14 @@ from quorate.core.scheduler import schedule
 from quorate.model.graph import Graph
 from tests import REPO_ROOT
 from tests.campaigns.plan_checker import check_plan, parse_graph
-from tests.machines.previous_scheduler import COMMIT, plan_with_previous
+from tests.machines.previous_scheduler import plan_with_previous
 from tests.property.drawn.plans import PEER, run_pacemaker, without_live_marks
 from tests.property.grid.cluster import Scheduler
 from tests.property.grid.configuration import build_configuration
 from tests.property.grid.play import Outcome, play
 from tests.property.grid.table import OPTIONS, Cell
 from tests.property.scheduler_helpers import NOW
+from tests.releases import LAST_RELEASE
 
 T = TypeVar("T")
 _RIG = ("drawn/cluster.py", "drawn/plans.py", "grid/cluster.py", "grid/play.py", "grid/schedulers.py")
@@ -86,7 +87,7 @@ def _identify(name: str) -> str:
         "pacemaker": PEER.parent.glob("root/usr/lib/*/libpacemaker.so.*"),
         "rig": (REPO_ROOT / "tests/property" / file for file in _RIG),
     }
-    return COMMIT if name == "previous" else _digest_files(files[name])
+    return LAST_RELEASE if name == "previous" else _digest_files(files[name])
 
 
 class Cache:

@@ -1,1 +1,1 @@
-"""The comparison with the previous scheduler, which runs from git history (docs/dev/conformance.md)."""
+"""The comparison with the scheduler of the last release, which runs from git history (docs/dev/conformance.md)."""

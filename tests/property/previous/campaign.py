@@ -1,4 +1,4 @@
-"""`make plans-previous`: compares the scheduler's results with those of the previous scheduler."""
+"""Compares the scheduler's results with those of the last release."""
 
 from __future__ import annotations
 
@@ -18,18 +18,8 @@ from tests.campaigns.runner import run_seeds
 from tests.conformance.scheduler_corpus import CORPUS
 from tests.machines.previous_scheduler import unpack_previous
 from tests.property.drawn.campaign import LINES_MAX, save_input
-from tests.property.previous.corrections import CORRECTIONS, Comparison, explain_changes
+from tests.property.previous.comparison import CORRECTIONS, judge_input
 from tests.property.previous.sources import SOURCES
-
-
-def judge_input(cib: etree._Element, now: int, must_pass_checker: bool) -> tuple[list[str], list[str]]:
-    """Return the names of the corrections, and the failures. No plan may break more rules than the previous one."""
-    comparison = Comparison(cib, now)
-    names, unexplained = explain_changes(comparison)
-    failures = [f"{'now' if fact in comparison.facts else 'was'}: {fact}" for fact in sorted(unexplained)]
-    if must_pass_checker or comparison.changes and len(comparison.violations) > len(comparison.previous_violations):
-        failures[:0] = sorted(map(str, comparison.violations))
-    return names, failures
 
 
 def _judge_seed(source: str, seed: int) -> Counter[str]:
@@ -79,9 +69,8 @@ def main() -> int:
         counts = sum(run_seeds(partial(_judge_seed, source), seeds, arguments.jobs), Counter())
         print(f"{source}: {counts['inputs']} inputs, {counts['equal']} equal, {counts['failed']} failed", flush=True)
         totals += counts
-    print("Inputs with a correction:")
-    for correction in CORRECTIONS:
-        print(f"{totals[correction.name]:8}  {correction.name}: {correction.reason}")
+    for name in CORRECTIONS:
+        print(f"{totals[name]} inputs differ by the correction {name}")
     return 1 if totals["failed"] else 0
 
 

@@ -14,13 +14,11 @@ def _is_confirmed_by_pacemaker(difference: Difference, fact: Fact) -> bool:
     return difference.pacemakers is not None and difference.pacemakers[fact] == difference.ours[fact]
 
 
-POLICIES = (
-    Policy(
-        "pacemaker", "The previous scheduler differs, and Pacemaker agrees with quorate.", _is_confirmed_by_pacemaker
+# The policies by peer. Today's scheduler may differ from the last release's only by siding with Pacemaker.
+POLICIES = {
+    "pacemaker": (*orders.POLICIES, *placement.POLICIES, *migrations.POLICIES, *remotes.POLICIES),
+    "previous": (
+        Policy("pacemaker", "The last release differs, and Pacemaker agrees with quorate.", _is_confirmed_by_pacemaker),
     ),
-    *orders.POLICIES,
-    *placement.POLICIES,
-    *migrations.POLICIES,
-    *remotes.POLICIES,
-)
+}
 WEAKNESSES = (*orders.WEAKNESSES, *placement.WEAKNESSES, *migrations.WEAKNESSES, *remotes.WEAKNESSES)

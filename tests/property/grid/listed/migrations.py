@@ -20,7 +20,7 @@ def _is_moved_role(difference: Difference, fact: Fact) -> bool:
 
 def _is_finished_migration(difference: Difference, fact: Fact) -> bool:
     """Accept that a guest migrates on where Pacemaker reboots it, and that the others are placed accordingly."""
-    if difference.peer != "pacemaker" or ":" not in difference.cell.event:
+    if ":" not in difference.cell.event:
         return False
     ours, theirs = difference.ours, difference.theirs
     guests = [name for name, kind in difference.cell.kinds.items() if kind == "migratable"]
@@ -48,10 +48,10 @@ def _is_stop_of_possible_arrival(difference: Difference, fact: Fact) -> bool:
     if cell.link == "optional-pair":  # The peers' stop lies on a cycle, and their next plan omits it.
         return (fact.kind, fact.resource, ours[fact]) == ("stop", "a", 1) and fact.node in _find_ends(difference)[1]
     if _is_stop_on_target(difference, fact):
-        return difference.peer == "pacemaker"
+        return True
     is_ordered = cell.way == "forward" and "rsc_order" in LINKS[cell.link] and fact.resource in ("b", "b1", "b2", "z")
     is_restart = fact.kind == "stop" and ours[fact] == 1 and fact.node in _list_role_nodes(difference, fact.resource)
-    return difference.peer == "pacemaker" and is_ordered and is_restart
+    return is_ordered and is_restart
 
 
 def _list_role_nodes(difference: Difference, resource: str) -> set[str]:
@@ -61,7 +61,7 @@ def _list_role_nodes(difference: Difference, resource: str) -> set[str]:
 def _is_stop_of_restarting_guest(difference: Difference, fact: Fact) -> bool:
     """Accept one stop on the target, if the guest's provider fails while `migrate_to` is in flight."""
     is_restarted = (difference.cell.event, difference.cell.way) == ("migrate_to:crash-b", "backward")
-    return difference.peer == "pacemaker" and is_restarted and _is_stop_on_target(difference, fact)
+    return is_restarted and _is_stop_on_target(difference, fact)
 
 
 def _is_placed_by_target(difference: Difference, fact: Fact) -> bool:

@@ -84,8 +84,6 @@ def _is_beneath_blocked(difference: Difference, fact: Fact) -> bool:
         return False
     if owner in _list_dependents(cell, ["stop-stop"]):  # The peers announce a stop that does not happen.
         return _lacks_notification(difference, fact, "pre-stop")
-    if difference.peer != "pacemaker":
-        return fact.resource in ("b-node", "b-tenant") and _is_spared(difference, fact)
     stops = [stop for stop in difference.theirs - difference.ours if stop.kind == "stop"]
     if not any((_name_owner(stop), stop.node) == ("b", "n1") for stop in stops):
         return False
@@ -111,7 +109,7 @@ def _is_behind_held_connection(difference: Difference, fact: Fact) -> bool:
     cell = difference.cell
     is_held = cell.state in (*UNMANAGED, "blocked") and cell.link in (*_ON_TOP_LINKS, "any-of-set")
     is_tenant = (cell.b, cell.way, fact.resource) == ("remote", "backward", "b-tenant")
-    return difference.peer == "pacemaker" and is_held and is_tenant and _is_spared(difference, fact)
+    return is_held and is_tenant and _is_spared(difference, fact)
 
 
 def _is_after_inactive_clone(difference: Difference, fact: Fact) -> bool:
@@ -146,14 +144,14 @@ def _is_beside_running_replica(difference: Difference, fact: Fact) -> bool:
     dependents = _list_dependents(cell, _ON_TOP_LINKS, ("bundle", "promotable-bundle"))
     is_dependent = any(y == _name_owner(fact) and not is_replicated(cell.kinds[y]) for y in dependents)
     is_kept = fact.kind == "stop" and not difference.is_extra(fact) and fact._replace(kind="started") in difference.ours
-    return (difference.peer, cell.event) == ("pacemaker", "node-loss") and is_dependent and is_kept
+    return cell.event == "node-loss" and is_dependent and is_kept
 
 
 def _is_restart_after_demotion(difference: Difference, fact: Fact) -> bool:
     cell = difference.cell
     was_demoted = (cell.b, cell.link, cell.way, cell.state) == ("promotable", "on-promoted", "backward", "blocked")
     is_restart = fact == Fact("stop", "b1", "n1") and fact._replace(kind="started") in difference.ours
-    is_changed = (difference.peer, cell.event) == ("pacemaker", "change-b")
+    is_changed = cell.event == "change-b"
     return was_demoted and is_changed and is_restart and (difference.ours[fact], difference.theirs[fact]) == (1, 0)
 
 

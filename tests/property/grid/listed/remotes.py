@@ -93,7 +93,7 @@ def _is_after_lost_provider(difference: Difference, fact: Fact) -> bool:
 def _is_moved_without_probe(difference: Difference, fact: Fact) -> bool:
     """Accept that b completes the moves that Pacemaker begins too, and that it then runs on another node."""
     cell, ours, theirs = difference.cell, difference.ours, difference.theirs
-    if (difference.peer, difference.stage, cell.a, cell.state) != ("pacemaker", "state", "remote", "failed"):
+    if (difference.stage, cell.a, cell.state) != ("state", "remote", "failed"):
         return False
     if cell.link not in ("with", "near", "apart", "away") or not _is_of_b(fact):
         return False
@@ -109,7 +109,7 @@ def _is_replica_moved_without_probe(difference: Difference, fact: Fact) -> bool:
     is_moved_once = (fact.kind, difference.ours[fact]) == ("stop", 1) and Fact(
         "started", "b1", "b-0"
     ) in difference.ours
-    return (difference.peer, difference.stage) == ("pacemaker", "state") and is_drawn and is_replica and is_moved_once
+    return difference.stage == "state" and is_drawn and is_replica and is_moved_once
 
 
 def _is_left_connected(difference: Difference, fact: Fact) -> bool:
@@ -144,7 +144,7 @@ def _is_changed_after_demotion(difference: Difference, fact: Fact) -> bool:
     """Accept the restart of a changed instance that Pacemaker overlooks, and of what is ordered after it."""
     cell = difference.cell
     verb, _, name = cell.event.partition("-")
-    if (difference.peer, difference.stage, verb) != ("pacemaker", "event", "change"):
+    if (difference.stage, verb) != ("event", "change"):
         return False
     primitive = f"{name}1"
     is_role_lost = cell.state == "unpromoted" or (cell.state in ("failed", "blocked") and cell.link == "on-promoted")
@@ -157,7 +157,7 @@ def _is_changed_after_demotion(difference: Difference, fact: Fact) -> bool:
 
 def _is_spared_by_bundle(difference: Difference, fact: Fact) -> bool:
     cell = difference.cell
-    is_after = difference.peer == "pacemaker" and cell.a in _BUNDLES and (cell.state, cell.way) == ("failed", "forward")
+    is_after = cell.a in _BUNDLES and (cell.state, cell.way) == ("failed", "forward")
     return is_after and difference.stage == "event" and _is_of_b(fact) and _is_spared(difference, fact)
 
 
@@ -212,7 +212,7 @@ def _has_interleaved_after_bundle(cell: Cell) -> bool:
 
 def _is_announcement_of_other_start(difference: Difference, fact: Fact) -> bool:
     """Accept a start's notification that only one side sends, because the instance is down on the other side then."""
-    if difference.peer != "pacemaker" or fact.kind != "notify" or fact.resource != "b1":
+    if fact.kind != "notify" or fact.resource != "b1":
         return False
     stop = Fact("stop", "b1", fact.node)
     is_down_longer = difference.theirs[stop] > difference.ours[stop]

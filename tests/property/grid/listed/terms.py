@@ -19,7 +19,6 @@ class Difference(NamedTuple):
 
     cell: Cell
     stage: str
-    peer: str
     ours: Counter[Fact]
     theirs: Counter[Fact]
     pacemakers: Counter[Fact] | None  # It is None if Pacemaker has not played.
