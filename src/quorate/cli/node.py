@@ -196,8 +196,8 @@ def _format_unaware_warning(cluster: SettingsClient, name: str) -> str:
     if cluster.shared_settings.engine == "corosync":
         return f"{name} cannot be told of its removal, and may act alone if quorate starts there; {remedy}"
     return (
-        f"{name} learns of its removal and stops when it next reaches a remaining node. Behind a network cut, after a "
-        f"change of the key, or with release 0.3.0 or earlier it cannot be told, and may act alone; {remedy}"
+        f"{name} learns of its removal and stops when it next reaches a remaining node. Behind a network cut or after a "
+        f"change of the key it cannot be told, and may act alone; {remedy}"
     )
 
 

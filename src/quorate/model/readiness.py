@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.model.boot import BootFacts
 from quorate.model.encoding.decoding import decoded
-from quorate.model.sentences import LocalizedText, say
+from quorate.model.sentences import LocalizedText
 
 FACTS_MAX: Final = 20_000  # per service and node
 PATHS_MAX: Final = 3000  # the most paths that one service may name
@@ -37,7 +37,6 @@ class AgentVerdict(msgspec.Struct, frozen=True, kw_only=True):
     resource: str
     node: str
     rejection: LocalizedText = ""
-    is_local: bool = True  # Only 0.3.0 reads this. If it is true, a rejection only warns a script there too.
     not_checked: LocalizedText = ""  # why the agent's opinion is not known
 
 
@@ -61,7 +60,7 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
     # The receiver then reports just these facts.
     also: dict[str, tuple[tuple[str, str], ...]] = {}
     with_agents: bool = True
-    # If this is set, the receiver only validates the proposals that name it. An earlier release gives no verdicts.
+    # If this is set, the receiver only validates the proposals that name it.
     proposals: tuple[ParameterProposal, ...] = ()
     is_boot_only: bool = False  # The receiver only reports what it starts at boot.
 
@@ -85,28 +84,15 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     took_ms: int = 0
     addresses: tuple[str, ...] = ()  # the node's own IP addresses, without the virtual IPs
     verdicts: tuple[AgentVerdict, ...] = ()
-    boot: BootFacts | None = None  # the answer to `is_boot_only`, which an earlier release does not give
+    boot: BootFacts | None = None  # the answer to `is_boot_only`
 
 
-class _ReplyFields(msgspec.Struct, frozen=True):
-    """The field by whose absence the reply of an older release is recognized."""
-
-    addresses: tuple[str, ...] | None = None
-
-
-_decoder, _fields_decoder = msgspec.msgpack.Decoder(Readiness), msgspec.msgpack.Decoder(_ReplyFields)
+_decoder = msgspec.msgpack.Decoder(Readiness)
 
 
 def decode_readiness(data: bytes) -> Readiness:
-    """Decode a node's reply, and add to that of an older release what it has not inspected. Raises msgspec.MsgspecError."""
-    reply = decoded(_decoder, data)
-    if decoded(_fields_decoder, data).addresses is not None:
-        return reply
-    services = {
-        name: msgspec.structs.replace(report, not_inspected=(*report.not_inspected, say("readiness.older-release")))
-        for name, report in reply.services.items()
-    }
-    return msgspec.structs.replace(reply, services=services)
+    """Decode a node's reply. Raises msgspec.MsgspecError."""
+    return decoded(_decoder, data)
 
 
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):

@@ -57,8 +57,6 @@ def with_node_comparison(
     # The sandbox of a test keeps the file systems busy, and could delay a stop.
     if _is_busy(facts.cib, status, facts.now):
         return _without_comparison(gathered, "actions are in progress")
-    if any(node.relative_release == "older" for node in status.nodes):  # Its check would not give way to a stop.
-        return _without_comparison(gathered, "a node runs an earlier release")
     storage_id = "" if is_polled else _find_managed_storage(facts.cib, facts.now)
     if storage_id:
         reason = in_words(say("commit.storage-in-use", resource=storage_id))

@@ -354,10 +354,4 @@ def _rule_path(need: Need) -> str:
     if need.use != "code":
         return need.path
     path = Path(need.path)
-    return str(
-        path.parents[2]
-        if path.parent.name == "model"  # A process of 0.2.0 names a module there.
-        else path.parents[1]
-        if path.name == "__init__.py"
-        else path.parent
-    )
+    return str(path.parents[1] if path.name == "__init__.py" else path.parent)

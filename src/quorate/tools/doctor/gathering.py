@@ -60,8 +60,6 @@ from .stored import read_stored_cib
 PEERS_TIMEOUT_SECONDS = 20.0  # timeout for the other nodes; each also probes its arbiters (quorum tie-breakers)
 
 QUERY_TIMEOUT_SECONDS = 5.0
-# Release 0.4.0 lacks the messages of these problems.
-_PLAIN_TEXT_CODES = ("mirror-split", "mirror-unknown", "storage-reservations-offered", "storage-reservations-used")
 
 
 class GatheredFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -443,7 +441,7 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         digest=digest,
         wall_ms=int(time.time() * 1000),
         took_ms=max(0, int((time.time() - start_time) * 1000)),
-        problems=tuple(map(_for_any_release, problems)),
+        problems=tuple(problem.with_english_texts() for problem in problems),
         fencing_attempts=dict(fencing_attempts or {}),
         action_stats=action_durations,
         is_virtual=find_machine_kind() == VIRTUAL,
@@ -454,13 +452,6 @@ def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
         boot=boot,
         **local_zone_facts(os.environ.get("TZ")),
     )
-
-
-def _for_any_release(problem: peer_requests.MachineProblem) -> peer_requests.MachineProblem:
-    """Return a problem in a form that the doctor of an earlier release can show."""
-    if problem.code in _PLAIN_TEXT_CODES:
-        problem = msgspec.structs.replace(problem, localized_message=in_words(problem.localized_message))
-    return problem.with_english_texts()
 
 
 def _own_status(settings: Settings) -> protocol.StatusReply:

@@ -78,17 +78,6 @@ def test_only_the_doctor_leaves_out_tests_beside_managed_storage(monkeypatch, ag
     assert any("the disk of data in use" in line for line in gathered.unchecked) != by_doctor
 
 
-def test_the_doctor_starts_no_sandbox_beside_an_earlier_release():
-    status = clusters.status()
-    status = replace(status, nodes=(status.nodes[0], replace(status.nodes[1], relative_release="older")))
-    given = clusters.facts(
-        configuration=clusters.pair_cib('<primitive id="web" class="systemd" type="nginx"/>'),
-        running_cluster=RunningClusterFacts(status=status, peers={"n2": Mock()}),
-    )
-    gathered = with_node_comparison(GatheredFacts(facts=given, sources=""), {}, is_polled=False)
-    assert not gathered.uninspected and "earlier release" in gathered.unchecked[0]
-
-
 @pytest.mark.parametrize(
     ("agents", "device", "is_reported"),
     [

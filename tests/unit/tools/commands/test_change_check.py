@@ -153,7 +153,7 @@ def test_the_agent_is_asked_about_a_mistyped_user(monkeypatch: pytest.MonkeyPatc
 @pytest.mark.parametrize("is_typed", [True, False])
 def test_a_rejection_refuses_only_at_a_terminal(has_input, has_output, is_refusal, is_typed, monkeypatch) -> None:
     monkeypatch.setattr(os, "getpgrp", os.getpid if is_typed else os.getppid)
-    verdict = AgentVerdict(resource="db", node="n1", rejection="no directory", is_local=False)
+    verdict = AgentVerdict(resource="db", node="n1", rejection="no directory")
     monkeypatch.setattr(change_check, "ask_agents", lambda *_: [verdict])
     call = msgspec.structs.replace(
         invocation_from_process("crm", []), environ={}, stdin_is_tty=has_input, out_is_tty=has_output

@@ -135,7 +135,7 @@ def test_it_says_when_somebody_has_switched_it_off(tmp_path: Path) -> None:
         (
             APPARMOR,
             "etcd",
-            Need("code", "/s/quorate/model/c.py"),
+            Need("code", "/s/quorate/__init__.py"),
             """echo '"/s/{,**}" mr,' >> /etc/apparmor.d/local/quorate-etcd""",
         ),
         (SELINUX, "engine", Need("run", "/run/quorate"), "restorecon -R /run/quorate"),

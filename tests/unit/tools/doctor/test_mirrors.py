@@ -16,7 +16,7 @@ from quorate.base.checks.programs import ProgramResult
 from quorate.diagnosis.doctor import MachineFacts, Severity
 from quorate.model.cib import Cib
 from quorate.model.words import LANGUAGES, can_localize, in_words
-from quorate.tools.doctor import gathering, mirrors
+from quorate.tools.doctor import mirrors
 from tests import REPO_ROOT
 from tests.unit.diagnosis.doctor.clusters import POWER, WEB, diagnosed, facts, pair_cib
 
@@ -86,10 +86,9 @@ def test_the_finding_names_every_disk_of_each_half(tmp_path: Path, state: str, h
     assert problem.place == "md11" and match and set(match.groups()) == halves
 
 
-def test_the_finding_has_a_remedy_in_every_release(tmp_path: Path) -> None:
+def test_the_finding_has_a_remedy_on_every_node(tmp_path: Path) -> None:
     (problem,) = mirrors.mirror_problems(with_disks(tmp_path, "lone-older"))
-    sent = gathering._for_any_release(problem)
-    assert isinstance(sent.localized_message, str)  # Release 0.4.0 lacks the message.
+    sent = problem.with_english_texts()
     assert all(can_localize(problem.localized_message, language) for language in LANGUAGES)
     for form in (problem, sent):
         diagnosis = diagnosed(facts(machine=MachineFacts(problems=(form,))))

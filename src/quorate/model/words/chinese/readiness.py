@@ -7,7 +7,6 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "foreign-address": "{by} 让服务监听 {address}，而该地址属于 {owner}：请改用虚拟 IP 或本节点的地址",
     "absent-address": "{by} 让服务监听 {address}，而该地址既不在本节点上，也不是虚拟 IP",
-    "older-release": "该节点的版本不检查监听地址、空目录以及所有开机启动的单元；请升级",
     "no-fence-agent": "本节点无法用该设备隔离，因为没有安装它的代理 {agent}",
     "fence-agent-fails": "本节点可能无法用该设备隔离，因为它的代理 {agent} 运行失败：{cause}",
     "no-device-file": "本节点无法用该设备隔离，因为 {path}（{parameter}）{cause}",

@@ -9,9 +9,6 @@ SENTENCES: Mapping[str, str] = {
         "{by} makes the service listen on {address}, which belongs to {owner}: use a virtual IP, or this node's address"
     ),
     "absent-address": "{by} makes the service listen on {address}, which is neither on this node nor a virtual IP",
-    "older-release": (
-        "its release does not check listening addresses, empty directories or every unit that starts at boot; upgrade it"
-    ),
     "no-fence-agent": "This node could not fence with the device, because its agent {agent} is not installed",
     "fence-agent-fails": "This node may be unable to fence with the device, because its agent {agent} fails: {cause}",
     "no-device-file": "This node could not fence with the device, because {path} ({parameter}) {cause}",
