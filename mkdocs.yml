@@ -9,16 +9,13 @@ markdown_extensions:
   - toc:
       permalink: true
       slugify: !!python/name:markdown.extensions.toc.slugify_unicode
-hooks:
-  - packages/forwarding_pages.py
 validation:
   omitted_files: warn
   absolute_links: warn
   unrecognized_links: warn
   anchors: warn
-# The hook's pages at the top only forward from the paths that released builds name. The others have an index of their own.
+# These have an index of their own.
 not_in_nav: |
-  /*.md
   /dev/
   /decisions/
 nav:
