@@ -1,4 +1,4 @@
-"""The figures of `make bench-keepalived` and the verdict on them, as pure functions of the labs' records."""
+"""The figures of `make bench ONLY=keepalived` and the verdict on them, as pure functions of the labs' records."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ wheels for all versions are unpacked into one directory. /usr/lib/quorate is a v
 Python, in which each version's site-packages is a symlink to that directory. Paths that other packages may also own are
 not part of the package: `quorate setup` creates symlinks at those that are free.
 
-The packages of `make system-packages` have the same layout without the wheels: a .pth file leads to the distribution's
+The packages of `sh packages/system.sh build` have the same layout without the wheels: a .pth file leads to the distribution's
 libraries. Functions that take an `architecture` build that variant for None.
 
 The build is reproducible: all timestamps are those of the commit.

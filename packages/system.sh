@@ -41,5 +41,5 @@ if ls dist/system/*.rpm >/dev/null 2>&1; then
     status=${status:-0}
     rpmlint --rpmlintrc packages/rpm/quorate.rpmlintrc dist/system/*.rpm || status=1
 fi
-[ -n "$status" ] || { echo "There are no packages in dist/system: run \`make system-packages\`" >&2; exit 1; }
+[ -n "$status" ] || { echo "There are no packages in dist/system: run \`sh packages/system.sh build\`" >&2; exit 1; }
 exit $status

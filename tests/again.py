@@ -1,4 +1,4 @@
-"""A pytest plugin for `make test-again` that selects the tests that failed in the last run.
+"""A pytest plugin for `make test ONLY=again` that selects the tests that failed in the last run.
 
 Tests that share a cluster may depend on each other, so a failed test is rerun together with the earlier tests that used
 its cluster.

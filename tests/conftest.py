@@ -35,7 +35,7 @@ OF_THE_PRODUCT = (
 QUICK_TIME_LIMIT_S = 300
 TIME_LIMITS_S = {"long": 900, "extended": 1800, "soak": 4 * 3600}  # by marker
 SLOW = (hypothesis.HealthCheck.too_slow,)  # a busy machine must not fail a test
-# Only `make properties` searches at random. Every other run tries the same examples, so that its result is no chance.
+# Only `make simulate ONLY=properties` searches at random. Every other run tries the same examples, so that its result is no chance.
 hypothesis.settings.register_profile(
     "fuzz", deadline=None, max_examples=5000, print_blob=True, suppress_health_check=SLOW, derandomize=False
 )
@@ -120,7 +120,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Keep the workers of `make test` and `make test-long` from importing files that have no test for them."""
+    """Keep the workers of `make test` and `make test ONLY=long` from importing files that have no test for them."""
     selection = config.getoption("markexpr")
     if not collection_path.match("test_*.py") or not ("not long" in selection or selection.startswith("long and ")):
         return None

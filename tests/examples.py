@@ -1,4 +1,4 @@
-"""Set a minimum number of examples for a property test. The Hypothesis profile may ask for more (`make properties`)."""
+"""Set a minimum number of examples for a property test. The Hypothesis profile may ask for more (`make simulate ONLY=properties`)."""
 
 from __future__ import annotations
 

@@ -181,7 +181,7 @@ def main(arguments: list[str]) -> int:
     if slow := sorted(found - set(quick)):
         print("slower tests of it: .venv/bin/pytest", *slow, file=sys.stderr)
     if not quick:
-        print("it has no quick tests of its own; make unit runs all quick ones", file=sys.stderr)
+        print("it has no quick tests of its own; make test ONLY=unit runs all quick ones", file=sys.stderr)
         return 1
     print("\n".join(quick))
     return 0

@@ -1,6 +1,6 @@
 """Print a matrix of cluster states for review: the facts of each state, then what each status view says about it.
 
-Run it with `python -m tests.matrix` or `make matrix`. The reader judges whether each view's first sentence is true,
+Run it with `python -m tests.matrix` or `make simulate ONLY=matrix`. The reader judges whether each view's first sentence is true,
 whether it is the most important one, and whether the suggested next step helps. The states and their expected message
 codes are in tests/unit/diagnosis/doctor/test_verdict.py.
 """

@@ -72,7 +72,7 @@ class Job(msgspec.Struct, frozen=True):
 
 
 def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="make bench-workloads", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make bench ONLY=workloads", description=__doc__)
     words = (*WORKLOADS, "all", *STACKS)
     parser.add_argument("--only", default="", help=f"play only these workloads or this stack: {' '.join(words)}")
     parser.add_argument("--jobs", type=positive, default=2, help="how many clusters run side by side")

@@ -1,4 +1,4 @@
-"""The workloads, by the names that `ONLY=` takes."""
+"""The workloads, by the names that `PART=` takes."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ IN_NAMESPACES: dict[str, SiteOpener] = {
     "podman": partial(namespaces.open_site, shared_disk.PODMAN),
 }
 
-# These are played only if `ONLY=` names them.
+# These are played only if `PART=` names them.
 ON_MACHINES: dict[str, SiteOpener] = {
     "drbd": partial(machines.open_site, storage.DRBD),
     "nfs": partial(machines.open_site, storage.NFS),

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Usage: try.sh [COMMAND ...], or `make demo-rpm`.
+# Usage: try.sh [COMMAND ...], or `make demo ONLY=rpm`.
 #
 # Install the packages in dist/ into a directory with `rpm --root`, and run `quorate demo` (or COMMAND) there. The
 # directory is an overlay of this machine that looks like RHEL or SUSE to the packages: it lacks Debian's marker files

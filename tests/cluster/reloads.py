@@ -1,4 +1,4 @@
-"""Measure what a client sees during reloads, and format the verdict of `make soak-reload`.
+"""Measure what a client sees during reloads, and format the verdict of `make soak ONLY=reload`.
 
 A slow machine never makes a test fail.
 """

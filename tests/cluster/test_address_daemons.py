@@ -1,7 +1,7 @@
 """Real daemons serve on a harmless virtual IP, which must look like any other address to them and to the kernel.
 
 ntpd and BIND run on both nodes, and bind each address when netlink reports it. One HAProxy on each node binds the
-address in advance, and another is a resource that starts after it. `make soak-daemons` runs these tests.
+address in advance, and another is a resource that starts after it. `make soak ONLY=files PART=address_daemons` runs these tests.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Run Debian's booth with two two-node clusters and an arbitrator, set up as in docs/recipes/booth.md.
 
-The service must run at only one site at a time. `make booth` unpacks booth and runs these tests. The package with its
+The service must run at only one site at a time. `make soak ONLY=files PART=booth` unpacks booth and runs these tests. The package with its
 resource agent cannot be installed, because it depends on Pacemaker.
 """
 
@@ -24,7 +24,7 @@ from .live import LiveLab, plan_cluster, retrying
 BOOTH = str(REPO_ROOT / "build/booth")  # tests/machines/packages.sh unpacks the packages here.
 pytestmark = [
     pytest.mark.namespaces,
-    pytest.mark.skipif(not os.path.exists(f"{BOOTH}/usr/sbin/boothd"), reason="needs booth: make booth"),
+    pytest.mark.skipif(not os.path.exists(f"{BOOTH}/usr/sbin/boothd"), reason="needs booth: make soak ONLY=files PART=booth"),
 ]
 
 SITES = {"10.77.0.101": ("a1", "a2"), "10.77.0.102": ("b1", "b2")}

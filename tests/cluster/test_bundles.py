@@ -1,6 +1,6 @@
 """Run a promotable service in a bundle as in docs/recipes/bundles.md, and kill the service, its container and its host.
 
-`make bundles-podman` runs the same tests with real podman and an image that contains the Debian package.
+`make soak ONLY=bundles` runs the same tests with real podman and an image that contains the Debian package.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Two nodes with quorum disks and watchdogs lose their cables, or a disk and a node (`make soak-disks`)."""
+"""Two nodes with quorum disks and watchdogs lose their cables, or a disk and a node (`make soak ONLY=files PART=disk_faults`)."""
 
 import dataclasses
 import os

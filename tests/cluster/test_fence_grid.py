@@ -1,4 +1,4 @@
-"""One cell of `make fence-grid`, on both stacks."""
+"""One cell of `make grid ONLY=fence`, on both stacks."""
 
 import shutil
 from concurrent.futures import ThreadPoolExecutor

@@ -1,6 +1,6 @@
 """Split live pairs whose fence devices are slow, fail or are repaired. Exactly one node must survive each split.
 
-`make soak-races` runs ten pairs with a short and a long token timeout, each with seven splits.
+`make soak ONLY=splits PART=races` runs ten pairs with a short and a long token timeout, each with seven splits.
 """
 
 import dataclasses

@@ -1,6 +1,6 @@
 """Test that short, deliberate interruptions do no lasting harm, although the node notices each of them at once.
 
-The cluster has two nodes and fencing. The tests mostly wait, for more than a minute, so `make differential` runs them
+The cluster has two nodes and fencing. The tests mostly wait, for more than a minute, so `make soak ONLY=differential` runs them
 and CI does not.
 """
 

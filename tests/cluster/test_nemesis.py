@@ -1,4 +1,4 @@
-"""Run `make nemesis` briefly. Only safety and eventual recovery count, because a busy machine misses deadlines."""
+"""Run `make soak ONLY=nemesis` briefly. Only safety and eventual recovery count, because a busy machine misses deadlines."""
 
 from __future__ import annotations
 

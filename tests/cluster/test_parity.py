@@ -1,4 +1,4 @@
-"""A sample of `make parity` with the real peers, without verdicts on time."""
+"""A sample of `make soak ONLY=parity` with the real peers, without verdicts on time."""
 
 import shutil
 import subprocess

@@ -1,8 +1,8 @@
 """Check the predictions of `quorate prove` by injecting the same faults into real processes with the same files.
 
 The proof must name the node that finally runs the service, and the nodes that are fenced. Times are printed but not
-checked, because the machine may be busy. `make truth` runs all rows of all clusters, and `make truth CLUSTER=lock`
-those of one.
+checked, because the machine may be busy. `make soak ONLY=predictions PART=proof` runs all rows of all clusters, and with
+`CLUSTER=lock` those of one.
 """
 
 from __future__ import annotations
@@ -165,7 +165,7 @@ def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending
 
 
 @pytest.mark.soak
-@pytest.mark.skipif(not WANTED, reason="`make truth` plays all rows")
+@pytest.mark.skipif(not WANTED, reason="`make soak ONLY=predictions PART=proof` plays all rows")
 @pytest.mark.parametrize("played", [name for name in KINDS if WANTED in (name, "all")], indirect=True)
 def test_no_row_is_left_out(played: Played) -> None:
     played.settle()

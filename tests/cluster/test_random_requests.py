@@ -1,4 +1,4 @@
-"""Send random requests to a live cluster as users with few rights or none (`make soak-access`).
+"""Send random requests to a live cluster as users with few rights or none (`make soak ONLY=access`).
 
 No process may exit, only permitted changes may happen, and root's console must answer throughout. The test observes
 from outside: the configuration history with its authors, PIDs, resident memory over time, and root's browser.

@@ -129,4 +129,4 @@ def test_one_shot_commands_are_quick(cluster: Cluster, capsys: pytest.CaptureFix
         times.append((boottime_ns() - begin) / 1e6)
     with capsys.disabled():
         print(f"\ncrm configure show: best {min(times):.0f} ms, middle {sorted(times)[4]:.0f} ms")
-    assert min(times) < 5_000, "the bar is held by `make bench-commands`"
+    assert min(times) < 5_000, "the bar is held by `make bench ONLY=commands`"

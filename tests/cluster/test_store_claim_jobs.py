@@ -1,6 +1,6 @@
 """Test jobs under `quorate claim` on two live nodes.
 
-`make soak-claims` runs these tests. The quick ones are in tests/contract/test_claim_jobs.py.
+`make soak ONLY=files PART='store*'` runs these tests. The quick ones are in tests/contract/test_claim_jobs.py.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Run the examples of docs/recipes/claims.md on two live nodes. `make soak-claims` runs these tests.
+"""Run the examples of docs/recipes/claims.md on two live nodes. `make soak ONLY=files PART='store*'` runs these tests.
 
 The tests build on each other. The crontab line is in test_store_claim_jobs.py.
 """

@@ -1,4 +1,4 @@
-"""One cell of `make store-grid`."""
+"""One cell of `make grid ONLY=store`."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Test processes that survive an agent's stop, on two live nodes and a remote node. `make differential` runs this."""
+"""Test processes that survive an agent's stop, on two live nodes and a remote node. `make soak ONLY=differential` runs this."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The live clusters on which `make truth` checks the rows of `quorate prove`, with their faults and their recovery."""
+"""The live clusters on which test_proof_is_true.py checks the rows of `quorate prove`, with their faults and their recovery."""
 
 from __future__ import annotations
 

@@ -4,7 +4,7 @@ The newest versions come from this machine's packages, and from Debian unstable 
 After a failure, try the new version as that page describes, fix what it needs, and update the table. Each source that
 cannot be reached is skipped separately.
 
-`make newest-peers` runs these tests. CI runs only the one that checks the XML output against the installed schema.
+`make soak ONLY=newest-peers` runs these tests. CI runs only the one that checks the XML output against the installed schema.
 """
 
 from __future__ import annotations

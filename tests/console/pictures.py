@@ -1,4 +1,4 @@
-"""Take the manual's screenshots of the console from the test samples. Run `make pictures` after changing a page."""
+"""Take the manual's screenshots of the console from the test samples. Run `make generate ONLY=pictures` after changing a page."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Test the collection in ansible/ with the distribution's ansible-core on a CIB file. `make demo-ansible` uses live
+"""Test the collection in ansible/ with the distribution's ansible-core on a CIB file. `make demo ONLY=ansible` uses live
 nodes.
 """
 

@@ -1,4 +1,4 @@
-"""Test units that have parts, dependents and an order. `make unit-grid` does the same with a real systemd."""
+"""Test units that have parts, dependents and an order. `make grid ONLY=unit` does the same with a real systemd."""
 
 from __future__ import annotations
 

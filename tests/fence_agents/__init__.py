@@ -1,1 +1,1 @@
-"""Compares the calls that each installed fence agent gets from quorate and from Pacemaker (`make fence-agents`)."""
+"""Compares the calls that each installed fence agent gets from quorate and from Pacemaker (`make soak ONLY=fence-agents`)."""

@@ -65,7 +65,7 @@ def try_case(target: Target, case: Any, tally: Tally) -> None:
             tally.findings[path] = title
             FINDINGS.mkdir(parents=True, exist_ok=True)
             path.write_bytes(pickle.dumps((target.name, case)))
-            print(f"FOUND {title}\n  {ascii(str(error))[:300]}\n  make fuzz REPLAY={path}", flush=True)
+            print(f"FOUND {title}\n  {ascii(str(error))[:300]}\n  make simulate ONLY=fuzz REPLAY={path}", flush=True)
 
 
 def run_round(target: Target, seed: str, tally: Tally) -> None:
@@ -150,7 +150,7 @@ def report(tallies: list[Tally], seed: str) -> int:
     for name, count in cases.items():
         print(f"{count:8} {accepted[name]:8} {failed[name]:6}  {name}")
     for path, title in findings.items():
-        print(f"{title}: make fuzz REPLAY={path}")
+        print(f"{title}: make simulate ONLY=fuzz REPLAY={path}")
     unreached = [name for name in cases if not accepted[name]]
     for name in unreached:
         print(

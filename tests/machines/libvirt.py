@@ -218,7 +218,7 @@ def main() -> int:
         make_ready()
         run()
     except (Trouble, subprocess.SubprocessError) as error:
-        print(f"demo-libvirt: {error}", file=sys.stderr)
+        print(f"Failed: {error}", file=sys.stderr)
         return 1
     return 0
 

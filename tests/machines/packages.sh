@@ -2,15 +2,15 @@
 # packages.sh rpm: ensure that this machine can build RPM packages.
 # packages.sh managers: ensure that it has the real dnf and zypper, for the tests of `quorate update`.
 # packages.sh ansible: ensure that it has ansible-core.
-# packages.sh machines: ensure that it can build the virtual machines of `make demo-confinement`.
-# packages.sh podman: ensure that it can build and run the containers of `make bundles-podman`.
-# packages.sh qemu: ensure that it can build and run the virtual machines of `make watchdog-drivers`.
-# packages.sh modules: ensure that it has modprobe, with which `make defects` looks for kernel modules.
-# packages.sh splits: ensure that it has the fence agent and the C compiler of `make soak-splits`.
+# packages.sh machines: ensure that it can build the virtual machines of `make demo ONLY=confinement`.
+# packages.sh podman: ensure that it can build and run the containers of `make soak ONLY=bundles`.
+# packages.sh qemu: ensure that it can build and run the virtual machines of `make soak ONLY=watchdog-drivers`.
+# packages.sh modules: ensure that it has modprobe, with which `make soak ONLY=predictions PART=defects` looks for kernel modules.
+# packages.sh splits: ensure that it has the fence agent and the C compiler of `make soak ONLY=splits PART=pauses`.
 # packages.sh keepalived: ensure that it has keepalived, besides what the lab's nodes need.
-# packages.sh parity: ensure that it has the peers of `make parity`, besides what the lab's nodes need.
-# packages.sh emulators: ensure that it has the emulated fence devices of `make parity`, and their agents' helper programs.
-# packages.sh workloads: ensure that it has the programs of `make bench-workloads`, besides the peers of `make parity`.
+# packages.sh parity: ensure that it has the peers of `make soak ONLY=parity`, besides what the lab's nodes need.
+# packages.sh emulators: ensure that it has the emulated fence devices of `make soak ONLY=parity`, and their agents' helper programs.
+# packages.sh workloads: ensure that it has the programs of `make bench ONLY=workloads`, besides the peers of `make soak ONLY=parity`.
 # packages.sh booth: unpack booth into build/booth, and ensure that it has what the lab's nodes need.
 # packages.sh daemons: unpack ntpd, BIND and HAProxy into build/daemons, and ensure that it has what the lab's nodes need.
 # packages.sh remoted: unpack pacemaker-remoted into build/remoted, and ensure that it has what the lab's nodes need.

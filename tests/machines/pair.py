@@ -168,7 +168,7 @@ def main() -> int:
     try:
         Pair().run()
     except Trouble as trouble:
-        print(f"demo-pair: {trouble}", file=sys.stderr)
+        print(f"Failed: {trouble}", file=sys.stderr)
         return 1
     return 0
 

@@ -1,4 +1,4 @@
-"""A few cells of the scheduler's grid. `make scheduler-grid` plays them all (docs/dev/conformance.md)."""
+"""A few cells of the scheduler's grid. `make grid ONLY=scheduler` plays them all (docs/dev/conformance.md)."""
 
 from __future__ import annotations
 

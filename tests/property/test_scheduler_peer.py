@@ -1,6 +1,6 @@
 """The plans for drawn inputs pass the plan checker, and differ from Pacemaker 3's only as listed.
 
-`make plans` does the same for many more seeds (docs/dev/conformance.md).
+`make simulate ONLY=plans` does the same for many more seeds (docs/dev/conformance.md).
 """
 
 from __future__ import annotations

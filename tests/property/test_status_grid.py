@@ -1,4 +1,4 @@
-"""A sample of the grid of status commands. `make status-grid` runs all cells (docs/dev/conformance.md)."""
+"""A sample of the grid of status commands. `make grid ONLY=status` runs all cells (docs/dev/conformance.md)."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches, without_forwarding
 
 USUAL = ("watchdog", "token-1s", "time-auto", "views", "at-rest")
-# `make planted-crossed` finds the mutants without this help.
+# `make simulate ONLY=mutants PART=crossed` finds the mutants without this help.
 EXPOSING_VALUES = {
     "migration-target-unbound": ("guest pair-lock move isolation", "two-owners"),
     "bound-before-quorum": ("late-storage three no-command blackout", "reset-before-quorum"),

@@ -70,7 +70,7 @@ def test_a_mutant_is_caught(name: str) -> None:
     ids=lambda script: f"{script[0]}-{'-'.join(script[1])}",
 )
 def test_a_few_of_all_pairs(script: FaultScript) -> None:
-    """`make pairs` runs all of them."""
+    """`make simulate ONLY=pairs` runs all of them."""
     assert script in set(generate_scripts())
     run = run_script(script)
     assert run.violation == "", "\n".join([*run.trace[-60:], run.violation])

@@ -70,7 +70,7 @@ def test_a_cluster_has_not_converged_if_its_paths_recover_just_after_a_loss_was_
     assert_catches(regressions.converge_despite_a_lost_peer(), scenario, "converged too early")
 
 
-# The (seed, nodes) that exposes each mutant, or else one of the next seeds does. `make planted` finds new ones.
+# The (seed, nodes) that exposes each mutant, or else one of the next seeds does. `make simulate ONLY=mutants` finds new ones.
 SHOWN_BY = {
     "no-freeze": (1, 5), "no-fill": (0, 5), "own-ack-frees": (4, 6), "lower-round": (5, 6), "no-mark-merge": (2, 3),
     "stale-install": (6, 4), "lowest-cut": (1, 5), "over-gaps": (0, 2), "fastest-stable": (2, 8), "stream-order": (0, 3),

@@ -1,4 +1,4 @@
-"""Test `quorate prove` on the DRBD pair that `make demo-drbd` has recorded. Its primary is db2."""
+"""Test `quorate prove` on the DRBD pair that `make soak ONLY=drbd PART=scripted` has recorded. Its primary is db2."""
 
 from __future__ import annotations
 

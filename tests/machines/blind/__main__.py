@@ -49,7 +49,7 @@ def write_sheets(stack: str, faults: list[str], root: Path) -> None:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="make blind-test", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make soak ONLY=blind", description=__doc__)
     parser.add_argument(
         "--only", nargs="+", choices=ALL_FAULTS, default=list(ALL_FAULTS), help="cause only these faults"
     )

@@ -1,5 +1,5 @@
 #!/bin/sh
-# image.sh DIRECTORY PACKAGE...: build the disk image and the kernel for the machines of `make demo-confinement`.
+# image.sh DIRECTORY PACKAGE...: build the disk image and the kernel for the machines of `make demo ONLY=confinement`.
 # The image has this host's Debian release with SELinux, AppArmor and quorate's packages. The kernel is Debian's
 # User-Mode Linux, which needs no KVM. This script only writes files, and loads no policy on the host.
 set -eu

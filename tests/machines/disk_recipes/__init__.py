@@ -1,1 +1,1 @@
-"""The recipes that need real disks and kernels, run from their pages. `make recipes-vms` runs them."""
+"""The recipes that need real disks and kernels, run from their pages. `make soak ONLY=recipes` runs them."""

@@ -31,7 +31,7 @@ def main() -> int:
                 recipe.run(arguments.resume or 0)
                 site.say("all commands worked as the page says")
     except Trouble as trouble:
-        print(f"recipes-vms: {trouble}", file=sys.stderr)
+        print(f"Failed: {trouble}", file=sys.stderr)
         return 1
     return 0
 

@@ -168,7 +168,7 @@ def main() -> int:
             site.configure(f"{FENCE_DEVICES.format(delay='')}property stonith-action=off\n{drbd_resources}")
             Demo(site, arguments.record).run()
     except Trouble as trouble:
-        print(f"demo-drbd: {trouble}", file=sys.stderr)
+        print(f"Failed: {trouble}", file=sys.stderr)
         return 1
     return 0
 

@@ -244,7 +244,7 @@ def main() -> int:
     try:
         campaigns = [Campaign(stack) for stack in STACK_IMAGES if arguments.only in (None, stack)]
     except Trouble as trouble:
-        print(f"soak-drbd: {trouble}", file=sys.stderr)
+        print(f"Failed: {trouble}", file=sys.stderr)
         return 1
     faults = draw_faults(arguments.faults, arguments.seed)
     with ThreadPoolExecutor() as pool:

@@ -1,1 +1,1 @@
-"""GFS2 on lvmlockd on two virtual machines, with a writer on each. `make soak-gfs2` runs it."""
+"""GFS2 on lvmlockd on two virtual machines, with a writer on each. `make soak ONLY=gfs2` runs it."""

@@ -117,7 +117,7 @@ def main() -> int:
             check_file_system(site)
             site.say(f"all {len(writer.acknowledgements)} writes are stored, and the file system is clean")
     except Trouble as trouble:
-        print(f"soak-gfs2: {trouble}", file=sys.stderr)
+        print(f"Failed: {trouble}", file=sys.stderr)
         return 1
     return 0
 

@@ -35,7 +35,7 @@ _PLAYING_MODULES = {"keepalived": ("faults", "machines", "player"), "quorate": (
 
 
 def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="make imports", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make soak ONLY=imports", description=__doc__)
     parser.add_argument("--cases", type=Path, default=PACKAGE / "cases", help="a directory of cases")
     parser.add_argument("--only", default="", help="play the cases whose names begin with one of these words")
     parser.add_argument("--add-notify", action="store_true", help="add a notify script to files that have none")

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-GRACE_S = 20  # quorate gets this much more time to agree, because `make parity` is the judge of speed.
+GRACE_S = 20  # quorate gets this much more time to agree, because `make soak ONLY=parity` is the judge of speed.
 
 
 class Observation(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,1 +1,1 @@
-"""Storage fencing on a real iSCSI target, in virtual machines: `make fencing-iscsi`."""
+"""Storage fencing on a real iSCSI target, in virtual machines: `make soak ONLY=iscsi`."""

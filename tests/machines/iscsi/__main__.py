@@ -116,7 +116,7 @@ def run_cases(pair: Pair, faults: Sequence[str]) -> bool:
 
 def main() -> int:
     words = [*IMAGES, *DEVICES, *FAULTS]
-    parser = argparse.ArgumentParser(prog="make fencing-iscsi", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make soak ONLY=iscsi", description=__doc__)
     parser.add_argument("only", nargs="*", help=f"the stacks, agents and faults to test: {', '.join(words)}")
     parser.add_argument("--jobs", type=positive, default=1, help="how many clusters run side by side")
     arguments = parser.parse_args()
@@ -130,7 +130,7 @@ def main() -> int:
         with ThreadPoolExecutor(arguments.jobs) as pool:
             results = list(pool.map(lambda pair: run_cases(pair, faults), pairs))
     except Trouble as trouble:
-        print(f"fencing-iscsi: {trouble}", file=sys.stderr)
+        print(f"Failed: {trouble}", file=sys.stderr)
         return 1
     print(f"{sum(results)} of {len(results)} clusters have passed")
     return int(not all(results))

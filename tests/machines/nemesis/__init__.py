@@ -1,4 +1,4 @@
-"""`make nemesis`: random faults on real clusters, judged from outside.
+"""`make soak ONLY=nemesis`: random faults on real clusters, judged from outside.
 
 `recipes` lists the clusters and what the manual promises for each. `scenarios` draws episodes, which consist of
 `steps`. `machines` plans the lab, and `cluster` plays an episode in it with `faults` and `administrator`. `judge` gives

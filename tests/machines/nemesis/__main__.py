@@ -45,7 +45,7 @@ def positive(text: str) -> int:
 
 
 def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="make nemesis", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make soak ONLY=nemesis", description=__doc__)
     parser.add_argument("--recipes", type=names_of(RECIPES), default=tuple(RECIPES))
     parser.add_argument("--scenarios", type=names_of(SCENARIOS), default=())
     parser.add_argument("--faults", type=positive, default=1000, help="in all recipes together")

@@ -116,6 +116,6 @@ def _keep_logs(cluster: Cluster, options: Options, number: int, text: str) -> st
         "SCENARIOS": ",".join(options.scenarios),
     }
     arguments = " ".join(f"{name}={value}" for name, value in {**replay, "MUTANT": options.mutant}.items() if value)
-    text += f"\n  logs: {directory}\n  replay: make nemesis {arguments}"
+    text += f"\n  logs: {directory}\n  replay: make soak ONLY=nemesis {arguments}"
     (directory / "timeline.txt").write_text(text + "\n")
     return text

@@ -195,7 +195,7 @@ def main(cases: Sequence[str]) -> int:
             raise Trouble(f"the cases are: {' '.join(CASES)}")
         FaultyPair(cases or CASES).run()
     except Trouble as trouble:
-        print(f"pair-vms: {trouble}", file=sys.stderr)
+        print(f"Failed: {trouble}", file=sys.stderr)
         return 1
     return 0
 

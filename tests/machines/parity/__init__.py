@@ -1,4 +1,4 @@
-"""`make parity`: the same scenario on quorate and on its peer, judged from outside (docs/dev/parity.md).
+"""`make soak ONLY=parity`: the same scenario on quorate and on its peer, judged from outside (docs/dev/parity.md).
 
 A `scenario` is read by `language` or made by `draw`. `player` plays it on one of the `stacks`, in a process of its own.
 The `cluster` in it has one of the `workloads`, emulated `devices` and `disks`, and suffers `troubles`. The `observer`

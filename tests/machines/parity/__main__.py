@@ -32,7 +32,7 @@ from .versions import install_emulators, install_release, stack_version
 
 
 def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="make parity", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make soak ONLY=parity", description=__doc__)
     source, candidate = parser.add_mutually_exclusive_group(), parser.add_mutually_exclusive_group()
     source.add_argument("--file", type=Path, help="play the scenarios of this file")
     source.add_argument("--draw", type=positive, metavar="COUNT", help="play scenarios that are drawn from seeds")

@@ -1,1 +1,1 @@
-"""Run Ansible plays with the collection in ansible/ on the nodes of a lab: `make demo-ansible`."""
+"""Run Ansible plays with the collection in ansible/ on the nodes of a lab: `make demo ONLY=ansible`."""

@@ -1,1 +1,1 @@
-"""`make release-check` runs every long campaign at a short length (docs/dev/testing.md)."""
+"""`make test ONLY=release` runs every long campaign at a short length (docs/dev/testing.md)."""

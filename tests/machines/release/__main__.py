@@ -22,7 +22,7 @@ from .runner import Runner
 
 def parse_arguments(argv: Sequence[str], rows: Sequence[Row]) -> argparse.Namespace:
     names = dict.fromkeys([row.group for row in rows] + [row.name for row in rows])
-    parser = argparse.ArgumentParser(prog="make release-check", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make test ONLY=release", description=__doc__)
     parser.add_argument("--only", type=names_of(names), default=(), help="choose these groups and rows")
     parser.add_argument("--jobs", type=positive, default=4, help="how many light live rows run side by side")
     parser.add_argument("--seed", type=positive, help="the first seed; by default it is derived from the commit")

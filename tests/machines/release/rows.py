@@ -1,10 +1,10 @@
-"""The rows of the release check in the order in which they start, and the make targets that it leaves out."""
+"""The rows of the release check in the order in which they start, and the runs that it leaves out."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from tests.machines.long_runs.table import RUNS, Load
+from tests.runs.table import KINDS, Load
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,7 +15,7 @@ class Row:
     load: Load
     minutes: float
     arguments: str
-    suffix: str = ""  # It distinguishes the rows of one target.
+    label: str = ""  # This is its name, unless that is its target.
     needs_package: bool = False
 
     @property
@@ -24,7 +24,7 @@ class Row:
 
     @property
     def name(self) -> str:
-        return self.target + self.suffix
+        return self.label or self.target
 
     @property
     def limit_s(self) -> float:
@@ -45,30 +45,29 @@ def _list_rows() -> list[Row]:
             short.group,
             short.load,
             short.minutes,
-            f"{name} {short.variables}".strip(),
-            short.suffix,
+            f"{target} ONLY={name} {short.variables}".strip(),
+            f"{target}-{name}{short.suffix}",
             PACKAGE.target in run.needs,
         )
-        for name, run in RUNS.items()
+        for target, kind in KINDS.items()
+        for name, run in kind.runs.items()
         for short in run.release
     ]
     return sorted(rows, key=lambda row: (_GROUPS.index(row.group), list(Load).index(row.load), -row.minutes))
 
 
 PACKAGE = Row("packages", Load.ALONE, 1, "deb")
-ROWS = (PACKAGE, *_list_rows(), Row("other", Load.ALONE, 45, "test-extended"))
+ROWS = (PACKAGE, *_list_rows())
 
-# Each reason has the shell patterns of its targets.
+# Each reason has the shell patterns of its runs, which are named TARGET-RUN like the rows.
 LEFT_OUT = {
-    "It is no test.": "help help-all packages setup format docs generate pictures lock clean rpm release-check",
-    "CI runs it.": "unit test test-of test-long test-again lowest lint manual conformance booth",
-    "CI runs it at a short length.": "properties",
-    "CI and other rows run its tests.": "check test-all soak",
-    "It is a benchmark, which needs an idle machine.": "bench bench-*",
+    "It is no test.": "generate-* test-release",
+    "CI runs it.": "test-unit test-sample test-long test-again test-lowest test-conformance",
+    "CI runs it at a short length.": "simulate-properties",
+    "CI and other rows run its tests.": "test-all soak-rounds",
+    "It is a benchmark, which needs an idle machine.": "bench-*",
     "It is a demonstration.": (
-        "demo demo-ansible demo-drbd demo-libvirt demo-machines demo-migration demo-pair demo-rpm demo-storage"
+        "demo-failover demo-ansible demo-libvirt demo-machines demo-migration demo-pair demo-rpm demo-storage"
     ),
-    "A reader must judge its output.": "blind-test coverage matrix plans-previous scheduler-grid",
-    "It needs the user's key. The contract tests cover it.": "repository",
-    "It needs the libraries of Debian 14.": "system-packages lint-packages",
+    "A reader must judge its output.": "soak-blind test-coverage simulate-matrix simulate-plans-previous grid-scheduler",
 }

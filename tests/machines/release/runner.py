@@ -12,7 +12,7 @@ import time
 from collections.abc import Collection, Sequence
 
 from quorate.lab.kernel import boottime_ns
-from tests.machines.long_runs.table import RUNS, Load
+from tests.runs.table import KINDS, Load
 
 from . import guard
 from .results import Results, Verdict
@@ -39,7 +39,7 @@ def make_environment(makefile: str) -> dict[str, str]:
     """Return the environment of a row, in which a skipped test fails and the caller's ONLY or JOBS is not seen."""
     hidden = {"MAKEFLAGS", "MFLAGS", "MAKELEVEL", "MAKEOVERRIDES", "PYTHONDONTWRITEBYTECODE"}
     hidden |= set(re.findall(r"\$\(([A-Z]+)\)", makefile))
-    hidden |= {"BUILT", "RATE"}.union(*(run.variables for run in RUNS.values()))
+    hidden |= {"BUILT", "ONLY", "RATE"}.union(*(run.variables for kind in KINDS.values() for run in kind.runs.values()))
     return {name: value for name, value in os.environ.items() if name not in hidden} | {
         "PATH": f"{os.environ['PATH']}:/usr/sbin:/sbin",
         "PYTEST_ADDOPTS": "-p tests.skips",

@@ -177,7 +177,7 @@ def main() -> int:
                 with closing(cluster.site):
                     RoundTrip(cluster, Path(share), arguments.script).run()
     except (Trouble, OSError, subprocess.SubprocessError) as error:
-        print(f"soak-migration: {error}", file=sys.stderr)
+        print(f"Failed: {error}", file=sys.stderr)
         return 1
     return 0
 

@@ -1,4 +1,4 @@
-"""The table of `make store-grid`: protections, faults, the node that has the fault, and Patroni's modes."""
+"""The table of `make grid ONLY=store`: protections, faults, the node that has the fault, and Patroni's modes."""
 
 from __future__ import annotations
 

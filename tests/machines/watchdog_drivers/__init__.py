@@ -1,1 +1,1 @@
-"""Tests the kernel's watchdog drivers against the devices that QEMU emulates: `make watchdog-drivers`."""
+"""Tests the kernel's watchdog drivers against the devices that QEMU emulates: `make soak ONLY=watchdog-drivers`."""

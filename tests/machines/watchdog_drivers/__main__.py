@@ -91,7 +91,7 @@ def run_cuts(plan: LabPlan, device: str, count: int) -> bool:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="make watchdog-drivers", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make soak ONLY=watchdog-drivers", description=__doc__)
     parser.add_argument("--only", nargs="+", choices=DEVICES, default=DEVICES, help="the devices to test")
     parser.add_argument("--cuts", type=positive, default=5, help="the number of cuts with each device")
     parser.add_argument("--jobs", type=positive, default=len(DEVICES), help="how many clusters run side by side")

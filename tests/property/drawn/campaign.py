@@ -1,4 +1,4 @@
-"""`make plans`: judges the plans for drawn inputs by the plan checker, and compares them with Pacemaker 3's."""
+"""`make simulate ONLY=plans`: judges the plans for drawn inputs by the plan checker, and compares them with Pacemaker 3's."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`make scheduler-grid`: plays the cells of the grid with quorate, Pacemaker 3 and the last release."""
+"""`make grid ONLY=scheduler`: plays the cells of the grid with quorate, Pacemaker 3 and the last release."""
 
 from __future__ import annotations
 

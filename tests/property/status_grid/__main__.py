@@ -1,4 +1,4 @@
-"""`make status-grid`: runs the cells with quorate and Pacemaker 3, and fails on a difference that is not listed."""
+"""`make grid ONLY=status`: runs the cells with quorate and Pacemaker 3, and fails on a difference that is not listed."""
 
 from __future__ import annotations
 

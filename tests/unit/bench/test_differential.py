@@ -1,4 +1,4 @@
-"""The verdict of `make differential` fails exactly those cases in which events did harm or nothing was proven."""
+"""The verdict of `make soak ONLY=differential` fails exactly those cases in which events did harm or nothing was proven."""
 
 from __future__ import annotations
 

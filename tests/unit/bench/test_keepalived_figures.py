@@ -1,4 +1,4 @@
-"""`make bench-keepalived` counts every failed request, and notices each missed target."""
+"""`make bench ONLY=keepalived` counts every failed request, and notices each missed target."""
 
 from __future__ import annotations
 

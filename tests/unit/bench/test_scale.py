@@ -1,4 +1,4 @@
-"""Tests of the verdicts of `make bench-scale`."""
+"""Tests of the verdicts of `make bench ONLY=scale`."""
 
 from __future__ import annotations
 

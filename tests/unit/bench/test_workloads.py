@@ -1,4 +1,4 @@
-"""The arithmetic and the verdicts of `make bench-workloads`."""
+"""The arithmetic and the verdicts of `make bench ONLY=workloads`."""
 
 from __future__ import annotations
 

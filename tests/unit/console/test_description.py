@@ -26,7 +26,7 @@ NAMES = {"node": "n2", "resource": "web", "question": "none", "incident": "none"
 
 
 def test_the_stored_description_is_current() -> None:
-    """If this fails because something was added, run `make docs`. Nothing may be removed or renamed within v1."""
+    """If this fails because something was added, run `make generate`. Nothing may be removed or renamed within v1."""
     stored = (DOCS / "reference/console-api.json").read_bytes()
     assert stored == openapi_json()
 

@@ -1,4 +1,4 @@
-"""The judge of `make nemesis` finds each kind of violation, and nothing in a correct episode. Times are seconds."""
+"""The judge of `make soak ONLY=nemesis` finds each kind of violation, and nothing in a correct episode. Times are seconds."""
 
 from __future__ import annotations
 

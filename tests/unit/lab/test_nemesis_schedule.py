@@ -1,4 +1,4 @@
-"""The schedules of `make nemesis` can be replayed, cover the manual's recipes, and reach every kind of fault."""
+"""The schedules of `make soak ONLY=nemesis` can be replayed, cover the manual's recipes, and reach every kind of fault."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Test what `make soak-splits` draws, and what it excuses."""
+"""Test what `make soak ONLY=splits PART=pauses` draws, and what it excuses."""
 
 import dataclasses
 

@@ -1,4 +1,4 @@
-"""Tests of which tests `make test-again` reruns."""
+"""Tests of which tests `make test ONLY=again` reruns."""
 
 from __future__ import annotations
 

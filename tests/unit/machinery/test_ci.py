@@ -11,9 +11,11 @@ import pytest
 from tests import REPO_ROOT
 
 MAKEFILE = """
+CACHE = .pytest_cache/v/cache
 .venv/.ready .venv/.compiled manual: ;
-fuzz lint unit-grid lowest test test-long test-again:
-\techo $@ >>calls; test ! -e $@.broken || { mkdir -p .pytest_cache/v/cache; cp $@.broken .pytest_cache/v/cache/lastfailed; false; }
+STAGE = $(patsubst test-sample,test,$(patsubst test-lowest,lowest,$(subst simulate-,,$(subst grid-unit,unit-grid,$@$(ONLY:%=-%)))))
+simulate lint grid test:
+\ts=$(STAGE); echo $$s >>calls; test ! -e $$s.broken || { mkdir -p $(CACHE); cp $$s.broken $(CACHE)/lastfailed; false; }
 """
 STAGES = {"fuzz", "lint", "unit-grid", "lowest", "test", "test-long"}
 

@@ -1,4 +1,4 @@
-"""Test the table and the verdict of `make fence-grid`."""
+"""Test the table and the verdict of `make grid ONLY=fence`."""
 
 from __future__ import annotations
 

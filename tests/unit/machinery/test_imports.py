@@ -1,4 +1,4 @@
-"""The judge of `make imports` finds each kind of difference, and excuses only what the import has announced."""
+"""The judge of `make soak ONLY=imports` finds each kind of difference, and excuses only what the import has announced."""
 
 from __future__ import annotations
 

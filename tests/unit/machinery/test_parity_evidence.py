@@ -1,4 +1,4 @@
-"""What `make parity` concludes from the records of a run."""
+"""What `make soak ONLY=parity` concludes from the records of a run."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The scenarios of `make parity`: their language, its page, and the drawing from seeds."""
+"""The scenarios of `make soak ONLY=parity`: their language, its page, and the drawing from seeds."""
 
 import re
 from typing import get_args

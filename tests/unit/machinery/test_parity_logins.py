@@ -1,4 +1,4 @@
-"""The limited logins of the BMCs of `make parity`."""
+"""The limited logins of the BMCs of `make soak ONLY=parity`."""
 
 from tests.machines.parity.logins import EXPIRY_NS, Logins
 

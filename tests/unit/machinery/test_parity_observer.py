@@ -1,4 +1,4 @@
-"""How `make parity` combines the kernel's address events with its own samples."""
+"""How `make soak ONLY=parity` combines the kernel's address events with its own samples."""
 
 import pytest
 

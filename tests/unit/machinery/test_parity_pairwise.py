@@ -1,4 +1,4 @@
-"""The scenarios `pairwise-*` of `make parity` combine each value of a factor with each value of every other."""
+"""The scenarios `pairwise-*` of `make soak ONLY=parity` combine each value of a factor with each value of every other."""
 
 import itertools
 

@@ -1,4 +1,4 @@
-"""The verdicts of `make parity`, its repetitions, and its list of accepted scenarios."""
+"""The verdicts of `make soak ONLY=parity`, its repetitions, and its list of accepted scenarios."""
 
 import pytest
 

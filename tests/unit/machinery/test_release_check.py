@@ -1,4 +1,4 @@
-"""Tests the runner of `make release-check` with real make and git, on tiny targets."""
+"""Tests the runner of `make test ONLY=release` with real make and git, on tiny targets."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from tests import REPO_ROOT
-from tests.machines.long_runs.table import Load
 from tests.machines.release import guard, runner
 from tests.machines.release.__main__ import main
 from tests.machines.release.rows import PACKAGE, Row
+from tests.runs.table import Load
 from tests.waiting import until
 
 COMMIT = "git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false commit -qam test --allow-empty"

@@ -1,4 +1,4 @@
-"""Test the table and the verdict of `make store-grid`."""
+"""Test the table and the verdict of `make grid ONLY=store`."""
 
 from __future__ import annotations
 

@@ -22,4 +22,4 @@ def test_the_subcommands_of_quorate_are_listed_in_the_order_of_the_help() -> Non
 
 
 def test_the_page_is_current() -> None:
-    assert update_page(PAGE) == PAGE, "run `make docs`"
+    assert update_page(PAGE) == PAGE, "run `make generate`"

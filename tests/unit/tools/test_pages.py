@@ -63,7 +63,7 @@ def test_the_pages_of_the_manual_that_man_pages_name_exist() -> None:
 
 
 def test_the_installed_pages_match_the_tables() -> None:
-    """`make docs` regenerates the files."""
+    """`make generate` regenerates the files."""
     assert {path: (SHARE / path).read_text() for path in FILES} == FILES
     kinds = ("man", "bash-completion", "zsh", "fish")
     there = [path for kind in kinds for path in (SHARE / kind).rglob("*") if path.is_file()]

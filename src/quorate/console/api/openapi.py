@@ -2,7 +2,7 @@
 
 The *effects* of an action are its predicted result: what the cluster would start, stop or move.
 
-A copy is kept in docs/reference/console-api.json (`make docs`). A test compares that copy with the generated
+A copy is kept in docs/reference/console-api.json (`make generate`). A test compares that copy with the generated
 description, because v1 may change only by additions.
 """
 

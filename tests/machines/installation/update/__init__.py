@@ -1,1 +1,1 @@
-"""Test `quorate update` on three machines with systemd and a local package repository: `make soak-update`."""
+"""Test `quorate update` on three machines with systemd and a local package repository: `make soak ONLY=update`."""

@@ -1,1 +1,1 @@
-"""The programs that run on the nodes of `make store-grid`."""
+"""The programs that run on the nodes of `make grid ONLY=store`."""

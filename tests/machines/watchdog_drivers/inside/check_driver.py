@@ -35,7 +35,7 @@ def check_ipmi_parameters() -> None:
 
 def main(identity: str) -> None:
     if "emulated_watchdog=" not in Path("/proc/cmdline").read_text():
-        sys.exit("This arms the machine's watchdog, so it runs only in the guest of `make watchdog-drivers`.")
+        sys.exit("This arms the machine's watchdog, so it runs only in the guest of `make soak ONLY=watchdog-drivers`.")
     limits = read_limits()
     print(limits)
     assert (limits.identity, limits.is_nowayout, limits.is_alarm_only) == (identity, False, False)

@@ -40,7 +40,7 @@ def cluster(user: str) -> ManagerRig:
 def test_every_request_has_a_row_and_the_page_is_current() -> None:
     assert [row.request for row in REQUEST_RIGHTS] == list(dict.fromkeys(row.request for row in REQUEST_RIGHTS))
     assert {row.request for row in REQUEST_RIGHTS} == set(get_args(protocol.Request))
-    assert PAGE.read_text() == update_page(PAGE.read_text()), "write it anew: make docs"
+    assert PAGE.read_text() == update_page(PAGE.read_text()), "write it anew: make generate"
 
 
 @pytest.mark.parametrize("row", REQUEST_RIGHTS, ids=lambda row: row.request.__name__)

@@ -1,4 +1,4 @@
-"""Output that `make demo-drbd` has recorded from DRBD 8.4.11, and the settings in it."""
+"""Output that `make soak ONLY=drbd PART=scripted` has recorded from DRBD 8.4.11, and the settings in it."""
 
 from quorate.model.cib import Cib
 from quorate.model.storage.drbd import DrbdSettings

@@ -1,4 +1,4 @@
-"""Tests of the findings about DRBD, on output that `make demo-drbd` has recorded from DRBD 8.4.11."""
+"""Tests of the findings about DRBD, on output that `make soak ONLY=drbd PART=scripted` has recorded from DRBD 8.4.11."""
 
 from __future__ import annotations
 

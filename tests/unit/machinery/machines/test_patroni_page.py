@@ -1,4 +1,4 @@
-"""The nodes of `make soak-store` have the files of docs/recipes/patroni.md, and systemd orders their units as the page says."""
+"""The nodes of `make soak ONLY=patroni` have the files of docs/recipes/patroni.md, and systemd orders their units as the page says."""
 
 from __future__ import annotations
 

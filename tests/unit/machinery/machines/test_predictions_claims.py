@@ -1,4 +1,4 @@
-"""`make predictions` must read from a command's output what the command claims, and nothing else."""
+"""`make soak ONLY=predictions PART=commands` must read from a command's output what the command claims, and nothing else."""
 
 from __future__ import annotations
 

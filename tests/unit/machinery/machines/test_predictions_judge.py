@@ -1,4 +1,4 @@
-"""The judge of `make predictions` must reject what is wrong, and its measurements must find the outages."""
+"""The judge of `make soak ONLY=predictions PART=commands` must reject what is wrong, and its measurements must find the outages."""
 
 from __future__ import annotations
 

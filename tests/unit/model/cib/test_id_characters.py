@@ -1,4 +1,4 @@
-"""Every version of Python accepts the same IDs. `make lowest` runs this on the oldest one too."""
+"""Every version of Python accepts the same IDs. `make test ONLY=lowest` runs this on the oldest one too."""
 
 import sys
 

@@ -12,7 +12,7 @@ PAGE = REPO_ROOT / "docs" / "reference/configuration.md"
 
 
 def test_the_page_is_current() -> None:
-    assert PAGE.read_text() == format_page(), "write it anew: make docs"
+    assert PAGE.read_text() == format_page(), "write it anew: make generate"
 
 
 def test_every_option_is_on_the_page() -> None:

@@ -1,6 +1,6 @@
 """A process enters its security policy only if it can work there.
 
-The kernel is faked here; `make demo-confinement` uses real ones.
+The kernel is faked here; `make demo ONLY=confinement` uses real ones.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Tests of `quorate explain` for DRBD, on CIBs that `make demo-drbd` has recorded."""
+"""Tests of `quorate explain` for DRBD, on CIBs that `make soak ONLY=drbd PART=scripted` has recorded."""
 
 from __future__ import annotations
 

@@ -1,1 +1,0 @@
-"""The soak tests, simulations and benchmarks that CI leaves out."""
