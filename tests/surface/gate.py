@@ -54,10 +54,12 @@ def read_announcements(changelog: str, release: str) -> list[str]:
 def find_unannounced(missing: Iterable[str], announcements: Iterable[str]) -> list[str]:
     """Return the missing names that are not announced.
 
-    An announced name that is itself missing covers its options, keys and labels. `word.*` covers a group of codes.
+    An announced name that is itself missing covers its options, keys and labels. `word.*` covers a group of codes, and
+    the last part of a JSON key covers that key in every document.
     """
-    spellings = {name: name.partition(" ")[2] for name in missing}
-    gone = set(announcements) & set(spellings.values())
+    spellings, announced = {name: name.partition(" ")[2] for name in missing}, set(announcements)
+    keys = {text for text in spellings.values() if ": " in text and re.split("[ .]", text)[-1] in announced}
+    gone = announced & set(spellings.values()) | keys
     prefixes = [f"{spelling}{separator}" for spelling in gone for separator in " .:=({"]
-    prefixes += [span.removesuffix("*") for span in announcements if re.fullmatch(r"[\w.-]+[.-]\*", span)]
+    prefixes += [span.removesuffix("*") for span in announced if re.fullmatch(r"[\w.-]+[.-]\*", span)]
     return sorted(name for name, text in spellings.items() if text not in gone and not text.startswith(tuple(prefixes)))

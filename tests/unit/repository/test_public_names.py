@@ -76,9 +76,16 @@ def test_a_name_is_public_only_if_a_user_page_shows_it(tmp_path: Path) -> None:
 
 def test_only_a_removal_that_the_changelog_announces_passes() -> None:
     changelog = (
-        "# Changelog\n\n## Unreleased\n\n### Removed\n\n- `quorate a`, `old.*`, and one option of `quorate b`.\n\n"
+        "# Changelog\n\n## Unreleased\n\n### Removed\n\n- `quorate a`, `old.*`, `was`, and one option of `quorate b`.\n\n"
         "### Fixed\n\n- `quorate c`\n\n## 1.0.0 (2030-01-01)\n\n### Removed\n\n- `quorate d`\n"
     )
     announced = ["command quorate a", "option quorate a -x", "json quorate a: key", "message old.code"]
-    others = ["command quorate ab", "command quorate c", "command quorate d", "option quorate b -x"]
+    announced += ["json quorate b: rows.was", "json quorate b: rows.was.code"]
+    others = [
+        "command quorate ab",
+        "command quorate c",
+        "command quorate d",
+        "json quorate b: wash",
+        "option quorate b -x",
+    ]
     assert gate.find_unannounced(announced + others, gate.read_announcements(changelog, "1.0.0")) == others

@@ -15,6 +15,8 @@ from tests.surface.outputs import Emission, find_losses
 # A pattern is searched for in "situation: document path code".
 CORRECTIONS = {
     r" (reasons\.rc|reasons\.rc-why|why\.fail-count)$": "They repeated another cause, and the manual said to skip them.",
+    r"/why \.nodes\.reasons\.text\.said\.fields why\.banned-by-failure$": "It was nested only in such a repetition.",
+    r"\.former_said ": "It was the text for such a repetition.",
 }
 
 

@@ -228,7 +228,7 @@ REFUSED: list[tuple[str, dict[str, str]]] = [
     ("clients need a path to both controllers", {"portal": f"{A}:10.0.0.1"}),
     ("does not say where clients reach a controller", {"portal": "10.0.0.1"}),
     ("--portal is for iscsi", {"export": "nfs", "address": "10.0.0.1/24", "portal": f"{A}:10.0.0.1"}),
-    ("--address is for nfs and drbd", {"address": "10.0.0.1/24"}),
+    ("--address is for nfs", {"address": "10.0.0.1/24"}),
     ("--export nfs needs the address that clients mount from", {"export": "nfs"}),
     ("'10.0.0.1' is not an address with a prefix length", {"export": "nfs", "address": "10.0.0.1"}),
     ("/dev/shelf/d1 cannot be a disk of the set and its write cache", {"journal": "/dev/shelf/d1"}),

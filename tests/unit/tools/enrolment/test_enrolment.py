@@ -570,7 +570,7 @@ def quorate(home: Path, *arguments: str, **more: Any) -> Iterator[subprocess.Pop
     environ = {**os.environ, "QUORATE_CONFIG": str(home / "quorate.toml")}
     environ.pop("QUORATE_RUN", None)
     with subprocess.Popen(
-        [sys.executable, "-m", "quorate.command", *arguments],
+        [sys.executable, "-m", "quorate.cli.main", *arguments],
         env=environ,
         text=True,
         **{"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT} | more,
