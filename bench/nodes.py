@@ -22,7 +22,7 @@ from quorate.lab.stacks.configuration import dummy_configuration
 THREE = ("n1", "n2", "n3")
 TWO = ("n1", "n2")
 # This uses the former name of `quorate.lab`, which an older checkout has too.
-PLAN = f"from quorate.laboratory.stacks import QuorateStack; print(QuorateStack().plan({THREE!r}).to_json())"
+PLAN = f"from quorate.lab.stacks import QuorateStack; print(QuorateStack().plan({THREE!r}).to_json())"
 LASTING_S = 0.5  # A process that lives for this long after an idle window counts as a daemon.
 NOT_OF_THE_STACK = (b"/quorate/lab/", b"/resource.d/", b"nginx: ")  # The lab's programs, agents and the service.
 

@@ -17,7 +17,7 @@ from .daily_cluster import SETTINGS
 TOP = Path(__file__).parents[2]
 START = "/etc/quorate/start"
 NEW_START = f'exec {BIN}/quorate run --config {SETTINGS} "$@"\n'
-OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
+OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.cli.main run --config {SETTINGS} "$@"\n'
 # Releases before 0.5.0 refuse a Python that was built with old kernel headers. This supplies what it lacks.
 _MISSING_CALLS = """
 

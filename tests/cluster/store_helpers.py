@@ -35,7 +35,7 @@ class Nodes:
     def lab(self, verb: str, *words: str) -> tuple[int, str]:
         if verb == "off":
             self.live.expect_fencing(*words)
-        command = [sys.executable, "-m", "quorate.command", "lab", verb, f"--name={self.name}", *words]
+        command = [sys.executable, "-m", "quorate.cli.main", "lab", verb, f"--name={self.name}", *words]
         done = subprocess.run(command, capture_output=True, text=True, timeout=300)
         return done.returncode, done.stdout + done.stderr
 

@@ -42,7 +42,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Node:
     directory = tmp_path_factory.mktemp("old")
     old, stack = install_old_release(directory, OLD), QuorateStack()
     plan = plan_cluster(stack, ("n1",))
-    boot = ((old, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
+    boot = ((old, "-Pm", "quorate.cli.main", "run", "--config", SETTINGS),)
     lab = start_cluster(dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(directory))))
     node = Node(lab, stack, old)
     node.ok("sh", "-c", f"printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>{SETTINGS}")
@@ -51,7 +51,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Node:
 
 
 def test_tokens_survive_an_upgrade_and_sessions_do_not(node: Node) -> None:
-    old = (node.old, "-Pm", "quorate.command")
+    old = (node.old, "-Pm", "quorate.cli.main")
     token = ("-H", "Authorization: Bearer " + node.ok(*old, "token", "create", "watch", "--user", "root"))
     address = f"{CONSOLE}/api/v1/status"
     node.await_status("200", *token, address)

@@ -42,7 +42,7 @@ def test_a_node_whose_clock_is_years_behind_causes_no_fencing(four: Daily) -> No
     until(retrying(lambda: four.holders() == ["n2"]), "n2 serves")
     four.stop("n4")
     four.run("sh", "-e", "-c", "rm -rf /var/lib/quorate; cat >/etc/sitecustomize.py", node="n4", stdin=BEHIND)
-    run = f"PYTHONPATH=/etc exec {BIN}/python -Pm quorate.command run --config {SETTINGS} >>/var/log/boot-0.log 2>&1"
+    run = f"PYTHONPATH=/etc exec {BIN}/python -Pm quorate.cli.main run --config {SETTINGS} >>/var/log/boot-0.log 2>&1"
     four.lab.run("n4", ["sh", "-c", f"setsid sh -c '{run}' </dev/null >/dev/null 2>&1 &"])
     until(retrying(lambda: four.lab.run("n4", ["crm_mon", "-1"]).stdout), "n4 is up")
     time.sleep(PATIENT_S)

@@ -21,7 +21,7 @@ CIB = """<cib><configuration><crm_config><cluster_property_set id="o"><nvpair id
 
 def lab(*words: str, code: int = 0) -> str:
     result = subprocess.run(
-        [sys.executable, "-m", "quorate.command", "lab", *words], capture_output=True, text=True, timeout=300
+        [sys.executable, "-m", "quorate.cli.main", "lab", *words], capture_output=True, text=True, timeout=300
     )
     assert result.returncode == code, result.stdout + result.stderr
     return result.stdout + result.stderr
@@ -46,7 +46,7 @@ def test_named_labs_are_independent(tmp_path: Path) -> None:
     finally:
         for name in names:
             subprocess.run(
-                [sys.executable, "-m", "quorate.command", "lab", "down", name], capture_output=True, timeout=300
+                [sys.executable, "-m", "quorate.cli.main", "lab", "down", name], capture_output=True, timeout=300
             )
 
 
@@ -57,4 +57,6 @@ def test_a_lab_can_run_corosync() -> None:
         lab("up", name, "--nodes=n1,n2", "--engine=corosync")
         assert "Stack: corosync" in lab("enter", name, "n1", "crm_mon", "-1")
     finally:
-        subprocess.run([sys.executable, "-m", "quorate.command", "lab", "down", name], capture_output=True, timeout=300)
+        subprocess.run(
+            [sys.executable, "-m", "quorate.cli.main", "lab", "down", name], capture_output=True, timeout=300
+        )

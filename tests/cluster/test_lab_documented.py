@@ -66,7 +66,7 @@ def reader(tmp_path: Path) -> Iterator[Reader]:
     reader = Reader(tmp_path)
     yield reader
     subprocess.run(
-        [sys.executable, "-m", "quorate.command", "lab", "down", f"--name={reader.name}"],
+        [sys.executable, "-m", "quorate.cli.main", "lab", "down", f"--name={reader.name}"],
         capture_output=True,
         timeout=300,
     )

@@ -25,7 +25,7 @@ def test_six_nodes_of_mixed_releases_run_each_resource_once(tmp_path, old_nodes)
     unpack_release(LAST_RELEASE, tmp_path)
     start = (
         f'case "$(hostname)" in {old_nodes}) export PYTHONPATH={tmp_path}/src ;; esac; '
-        f"exec {BIN}/python -Pm quorate.command run --config {SETTINGS}"
+        f"exec {BIN}/python -Pm quorate.cli.main run --config {SETTINGS}"
     )
 
     class MixedStack(DefaultQuorateStack):

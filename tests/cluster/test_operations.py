@@ -67,7 +67,7 @@ case "$*" in
 esac
 """
 TIMEDATECTL = f"#!/bin/sh\nrm -f {OWN}/behind\n"  # set-ntp true
-QUORATE = f'#!/bin/sh\nexec {BIN}/python -Pm quorate.command "$@"\n'  # the installed command ignores PYTHONPATH
+QUORATE = f'#!/bin/sh\nexec {BIN}/python -Pm quorate.cli.main "$@"\n'  # the installed command ignores PYTHONPATH
 CLOCK = f"""\
 import os, time
 _time = time.time

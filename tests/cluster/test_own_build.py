@@ -41,7 +41,7 @@ def test_children_restart_from_the_old_build_until_the_reload(tmp_path: Path) ->
     (site_packages,) = tmp_path.glob("lib/python*/site-packages")
     (site_packages / "libraries.pth").write_text(sysconfig.get_path("purelib"))
     install(site_packages / "quorate", "1.1.1")
-    quorate = (f"{tmp_path}/bin/python", "-EPm", "quorate.command")
+    quorate = (f"{tmp_path}/bin/python", "-EPm", "quorate.cli.main")
     plan = plan_cluster(stack, ("n1",))
     plan = dataclasses.replace(plan, boot=((*quorate, "run"),), keep_paths=(*plan.keep_paths, str(tmp_path)))
 

@@ -86,7 +86,7 @@ class Pair:
             return
         daemons = ("quorated", "quorate.host.watchdog.feeder")
         former = {daemon: set(self.lab.pids(machine, daemon)) for daemon in daemons}
-        self.lab.run(machine, ["sh", "-c", f"{INSTALLED_PYTHON} quorate.command reload"], timeout=PATIENCE_S)
+        self.lab.run(machine, ["sh", "-c", f"{INSTALLED_PYTHON} quorate.cli.main reload"], timeout=PATIENCE_S)
         self.settle()
         for daemon, pids in former.items():
             assert pids and pids.isdisjoint(self.lab.pids(machine, daemon)), daemon
@@ -171,7 +171,7 @@ def test_a_node_that_wakes_after_a_failover_self_fences_and_the_new_instance_is_
 
 def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tmp_path):
     unpack_release(OLD, tmp_path)
-    old_start = f"PYTHONPATH={tmp_path}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS}\n"
+    old_start = f"PYTHONPATH={tmp_path}/src exec {BIN}/python -Pm quorate.cli.main run --config {SETTINGS}\n"
     pair = started(old_start, (str(tmp_path),), FENCING_DISABLED)
     first, second = reversed(pair.settle())
     pair.change_release(first, NEW_START)
@@ -201,7 +201,7 @@ def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tm
 def test_a_cluster_with_promises_is_reloaded_under_a_client_and_goes_back(tmp_path):
     unpack_release(WITH_PROMISES, tmp_path)
     python = f"[ -e {INSTALLED} ] || ln -s {tmp_path} {INSTALLED}; {INSTALLED_PYTHON}"
-    start = f"{python} quorate.command run --config {SETTINGS}\n"
+    start = f"{python} quorate.cli.main run --config {SETTINGS}\n"
     lock_start = f"{python} quorate.cli.quorate_arbiter run --config /etc/quorate/arbiter-{LOCK_PORTS[0]}.toml"
     pair = started(start, (str(tmp_path),), FENCING_DISABLED, lock_start)
     active, standby = pair.settle()

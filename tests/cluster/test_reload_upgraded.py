@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.late_imports_helpers import OLD
+from tests.releases import LAST_RELEASE
 from tests.waiting import until
 
 from .live import retrying
@@ -32,7 +32,7 @@ def kill(pair: Pair, name: str) -> None:
 
 
 def test_nodes_of_the_last_release_work_on_the_new_files_and_are_reloaded(tmp_path: Path) -> None:
-    unpack_release(OLD, tmp_path)
+    unpack_release(LAST_RELEASE, tmp_path)
     pair = Pair(tmp_path)
     serving = pair.on("address")
     shutil.copytree(TOP / "src", tmp_path / "new", ignore=shutil.ignore_patterns("__pycache__"))

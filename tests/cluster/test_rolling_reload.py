@@ -70,13 +70,13 @@ class MixedCluster(Daily):
         self.pythons = dict.fromkeys(NODES, self.old_python)
         plan = plan_cluster(self.stack, NODES, observe=[VIRTUAL_IP], token_ms=SHORT_TOKEN_MS)
         text, mode = plan.files[SETTINGS]
-        boot = ((self.old_python, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
+        boot = ((self.old_python, "-Pm", "quorate.cli.main", "run", "--config", SETTINGS),)
         files = {**plan.files, SETTINGS: (text + STORE, mode)}
         self.lab = LiveLab(dataclasses.replace(plan, boot=boot, files=files, keep_paths=(*plan.keep_paths, str(place))))
         self.began = boottime_ns()
 
     def quorate(self, node: str, *words: str) -> str:
-        return self.run(self.pythons[node], "-Pm", "quorate.command", *words, node=node)
+        return self.run(self.pythons[node], "-Pm", "quorate.cli.main", *words, node=node)
 
     def commands(self, node: str, *lines: str) -> str:
         return self.run(self.pythons[node], "-Pc", COMMANDS, node=node, stdin="\n".join(lines))
@@ -130,7 +130,7 @@ class MixedCluster(Daily):
             assert cib.xpath(f"//node[@uname='{node}']//nvpair[@name='permanent']/@value") == [step]
         assert not cib.xpath("//nvpair[@name='private' or starts-with(@name, 'shared-')]")
         for node, other in (STORE_NODES, STORE_NODES[::-1]):
-            command = [self.pythons[node], "-Pm", "quorate.command", "claim", f"{step}-{other}"]
+            command = [self.pythons[node], "-Pm", "quorate.cli.main", "claim", f"{step}-{other}"]
             result = self.lab.run(node, command, check=False)
             assert result.returncode == 1 and f"{other} has the claim" in result.stdout + result.stderr, result
         first, second = (self.run(self.pythons[node], "-Pc", DUMP, node=node) for node in STORE_NODES)
@@ -168,7 +168,7 @@ def test_a_client_notices_nothing_of_an_upgrade_by_reload(tmp_path: Path, commit
     stack = QuorateStack()
     old_python = install_old_release(tmp_path, commit)
     plan = plan_web_cluster(stack, NODES, token_ms=SHORT_TOKEN_MS)
-    boot = ((old_python, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
+    boot = ((old_python, "-Pm", "quorate.cli.main", "run", "--config", SETTINGS),)
     lab = start_cluster(dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(tmp_path))))
     stack.configure(lab, "n1", web_group_configuration(NODES))
     stack.wait_until_running(lab, "n1", WEB_RESOURCES)

@@ -53,7 +53,7 @@ class Pair:
         pythons = {
             node: f"{old_release}/venv/bin/python" if node == schedule.old_node else sys.executable for node in NODES
         }
-        arguments = ("-Pm", "quorate.command", "run", "--config", SETTINGS)
+        arguments = ("-Pm", "quorate.cli.main", "run", "--config", SETTINGS)
         plan = dataclasses.replace(
             plan,
             node_boot={node: (("sh", "-c", firmware, pythons[node], *arguments),) for node in NODES},

@@ -31,7 +31,7 @@ def inject(owner, name):
     setattr(owner, name, faulty)
 
 inject(KeyTable, "apply"), inject(Store, "handle"), inject(StoreService, "_report_holdings")
-runpy.run_module("quorate.command", run_name="__main__")
+runpy.run_module("quorate.cli.main", run_name="__main__")
 """
 # Both jobs ignore SIGTERM, so they hold their lock until SIGKILL.
 COMMAND = "quorate claim command -- sh -c 'trap \"\" TERM; exec flock /run/command.lock sleep 600'"

@@ -129,7 +129,7 @@ def test_a_pair_of_mixed_releases_survives_a_split(tmp_path, is_dc_old: bool, is
     stack, old_node = QuorateStack(), "n1" if is_dc_old else "n2"
     start = (
         f'[ "$(hostname)" != {old_node} ] || export PYTHONPATH={tmp_path}/src; '
-        f"exec {BIN}/python -Pm quorate.command run --config /etc/quorate/quorate.toml"
+        f"exec {BIN}/python -Pm quorate.cli.main run --config /etc/quorate/quorate.toml"
     )
     keep_paths = (*plan_web_cluster(stack, NODES).keep_paths, str(tmp_path))
     pair = Pair(stack, boot=(("/bin/sh", "-c", start),), keep_paths=keep_paths)

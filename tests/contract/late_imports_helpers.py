@@ -1,4 +1,4 @@
-"""Earlier releases and helpers to run their code, shared by test_late_imports.py and other test files."""
+"""Helpers that run the code of a release, shared by test_late_imports.py and other test files."""
 
 from __future__ import annotations
 
@@ -10,13 +10,6 @@ from pathlib import Path
 import pytest
 
 TOP = Path(__file__).resolve().parents[2]
-OLD, NEWER, LAST = "4089d070", "dc975d0e", "57665f1d"
-RELEASED = "f90bde2e"
-OF_THE_COURIER = {  # modules of the peer RPC service, which may be restarted or called by a drill or an update
-    OLD: {},  # no release imports this one's former modules lazily
-    NEWER: {"quorate.peer_requests.answers": "AnswerSocket", "quorate.peer_requests.readiness": "could_start"},
-}
-OF_THE_COURIER[LAST] = OF_THE_COURIER[RELEASED] = OF_THE_COURIER[NEWER]
 
 
 def modules_of(release: str, place: Path) -> str:

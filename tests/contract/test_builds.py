@@ -18,7 +18,6 @@ PINNING_MODULES = (
     "__init__.py",
     "_build.py",
     "_commit.py",
-    "_former_names.py",
     "base/locations.py",
     "base/own_programs.py",
     "host/process/build_content.py",

@@ -69,7 +69,7 @@ class Node:
             self.network.namespace(self.name),
             sys.executable,
             "-m",
-            "quorate.command",
+            "quorate.cli.main",
             "run",
         ]
         with open(self.directory / "log", "a") as log:

@@ -56,7 +56,7 @@ class StoreNode:
         time_namespace = (
             ["unshare", "--time", "--boottime", str(ahead), "--fork", "--kill-child"] if ahead and may_step() else []
         )
-        command = [*time_namespace, sys.executable, "-m", "quorate.command", "run", "--config", str(self.node.config)]
+        command = [*time_namespace, sys.executable, "-m", "quorate.cli.main", "run", "--config", str(self.node.config)]
         with open(self.node.directory / "stderr", "ab") as errors:
             self.process = subprocess.Popen(command, stderr=errors, env=environment, start_new_session=True)
 

@@ -23,7 +23,6 @@ MODULES = (
     "__init__.py",
     "_build.py",
     "_commit.py",
-    "_former_names.py",
     "_version.py",
     "base/locations.py",
     "base/own_programs.py",

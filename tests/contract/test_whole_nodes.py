@@ -99,7 +99,7 @@ def test_nodes_leave_cleanly_by_command_and_by_signal(nodes: list[WholeNode]) ->
     for node in nodes:
         node.start()
     until(lambda: is_whole(nodes), logs_of(nodes))
-    command = [sys.executable, "-m", "quorate.command", "stop", "--config", str(nodes[2].node.config)]
+    command = [sys.executable, "-m", "quorate.cli.main", "stop", "--config", str(nodes[2].node.config)]
     result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
     assert (result.returncode, result.stderr) == (0, "")
     assert nodes[2].process is not None and nodes[2].process.wait(PATIENCE_SECONDS) == 0
@@ -164,7 +164,7 @@ def test_a_second_start_of_one_node_is_refused(nodes: list[WholeNode]) -> None:
     first, second = nodes[0], nodes[0].node
     first.start()
     until(lambda: first.status() is not None, logs_of(nodes[:1]))
-    command = [sys.executable, "-m", "quorate.command", "run", "--config", str(second.config)]
+    command = [sys.executable, "-m", "quorate.cli.main", "run", "--config", str(second.config)]
     result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
     assert result.returncode == 78
     assert "is already running here" in result.stderr and "Traceback" not in result.stderr

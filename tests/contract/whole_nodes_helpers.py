@@ -30,7 +30,7 @@ class WholeNode:
     def start(self) -> None:
         environment = {key: value for key, value in os.environ.items() if key != "QUORATE_RUN"}
         environment["QUORATE_BOOT_ID"] = f"boot-{self.node.number}-{os.getpid()}"
-        command = [sys.executable, "-m", "quorate.command", "run", "--config", str(self.node.config)]
+        command = [sys.executable, "-m", "quorate.cli.main", "run", "--config", str(self.node.config)]
         with open(self.node.directory / "stderr", "ab") as errors:
             self.process = subprocess.Popen(command, stderr=errors, env=environment)
 

@@ -1,8 +1,5 @@
 """Reads /proc/PID/stat. `tests/unit/repository/test_one_stat_reader.py` finds other parsers of that file.
 
-This is no part of `kernel`, because a running process of release 0.3 has its own `kernel` loaded. Between an upgrade and
-`quorate reload` it imports callers of this reader from the new files.
-
 Source: proc_pid_stat(5). Its field number N has the index N - 3 here.
 """
 

@@ -33,6 +33,10 @@ from quorate.model.words import LocalizedError
 
 _DIGEST_SUFFIX, _TOMBSTONE_SUFFIX, _NEW_SUFFIX = ".sign", ".gone", ".new"
 
+# Secrets travel beside the replicated log, so on a node that has just joined, an action may have to wait for its secret.
+ARRIVAL_WAIT_SECONDS = 10.0
+ARRIVAL_POLL_SECONDS = 0.1
+
 
 class SecretError(LocalizedError):
     """A secret cannot be read or stored. The message never contains the value."""

@@ -6,8 +6,6 @@ nodes. It is used by `quorate demo`, `quorate lab`, the tests and the benchmarks
 installs and controls that software.
 """
 
-from quorate.base import aliases
-
 from .lab import Laboratory, missing_prerequisite
 from .machine import LaboratoryError
 from .plan import LabPlan, SerialCable
@@ -23,5 +21,3 @@ __all__ = [
     "ClientRequest",
     "missing_prerequisite",
 ]
-
-aliases.add_former_names(__name__, submodules=("lab", "plan", "timeline"))

@@ -16,8 +16,7 @@ from collections.abc import Mapping
 
 from quorate import _build
 
-# This module name exists in all releases. That matters because the installed release may be older than the caller.
-_COMMAND_MODULE = "quorate.command"
+_COMMAND_MODULE = "quorate.cli.main"
 
 
 def interpreter_options() -> str:

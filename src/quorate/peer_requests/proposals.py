@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 import msgspec
 
+from quorate.core.scheduler import Cluster
 from quorate.model.readiness import Candidate, CouldStart, Look, ParameterTrial, Readiness
 from quorate.model.sentences import say
-
-if TYPE_CHECKING:  # Until its reload, an earlier release runs this file with its own scheduler.
-    from quorate.core.scheduler import Cluster
 
 
 def validate_proposals(

@@ -17,7 +17,6 @@ import socket
 from collections.abc import Callable, Mapping
 from functools import cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -25,6 +24,7 @@ from quorate.base.checks import programs
 from quorate.base.local_time import local_now
 from quorate.core import effects as fx
 from quorate.core.scheduler import unpack
+from quorate.core.scheduler.cluster import Cluster, Resource
 from quorate.core.scheduler.outcome import primitives
 from quorate.host.agents.environment import ocf_environment, shared_environment
 from quorate.host.agents.plans import find
@@ -35,6 +35,7 @@ from quorate.model import python
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent
 from quorate.model.cib import Cib
+from quorate.model.masking.agent_output import collect_secrets
 from quorate.model.messages import protocol
 from quorate.model.readiness import Candidate, CouldStart, Look, Readiness, decode_readiness
 from quorate.model.settings import Settings
@@ -42,8 +43,7 @@ from quorate.tools.client import Connection
 from quorate.tools.commands.agents import metadata
 from quorate.tools.failure import CommandFailed, Exit
 
-if TYPE_CHECKING:  # Until its reload, an earlier release runs this file with its own scheduler.
-    from quorate.core.scheduler.cluster import Cluster, Resource
+from .proposals import validate_proposals
 
 CHECK_TIMEOUT_SECONDS = 240.0
 _FILESYSTEM_AGENTS = ("Filesystem",)
@@ -56,17 +56,6 @@ _VIRTUAL_IP_PARAMETERS = {
 
 def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> Readiness:
     """Check whether this node could start the services that a drill asks about. Raises CommandFailed."""
-    try:
-        return _inspect_services(request, settings, store)
-    except (TypeError, AttributeError) as error:
-        # A process of 0.1.0 loads this module from the newly installed files, beside its own old modules. It sends no
-        # answer at all after an error that it does not expect.
-        raise CommandFailed(
-            Exit.ERROR, f"the check cannot run ({error}). If quorate was upgraded there, run `quorate reload` first"
-        ) from error
-
-
-def _inspect_services(request: CouldStart, settings: Settings, store: SecretStore) -> Readiness:
     with Connection(settings.run_dir, client="quorate drill") as connection:
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     cib_xml = status.cib or b""
@@ -111,10 +100,7 @@ def _inspect_services(request: CouldStart, settings: Settings, store: SecretStor
         cgroups=cgroups,
         read_defaults=cache(partial(_parameter_defaults, agent_settings)),  # Many resources share an agent.
     )
-    # Until its reload, an earlier release runs this file with its own model, which knows no proposals.
-    if getattr(request, "proposals", ()):
-        from .proposals import validate_proposals
-
+    if request.proposals:
         return validate_proposals(
             request, common_plan, cluster, describe, lambda plan: _run_check(plan, settings.run_dir)
         )
@@ -134,9 +120,6 @@ def _describe_primitive(
     read_defaults: Callable[[str], dict[str, str]],
     changes: Mapping[str, str | None] | None = None,
 ) -> Candidate:
-    # A process of 0.1.0 must be able to load this file, and cannot load that one.
-    from quorate.model.masking.agent_output import collect_secrets
-
     values = {**_read_parameters(cluster, rsc, node_name), **(changes or {})}
     params, missing_secret_reason = {name: value for name, value in values.items() if value is not None}, ""
     try:
@@ -184,7 +167,7 @@ def _describe_primitive(
 
 
 def _read_parameters(cluster: Cluster, rsc: Resource, node_name: str) -> dict[str, str]:
-    """Return the parameters on a node, in a way that the scheduler of 0.3.0 supports too."""
+    """Return the parameters on a node."""
     node = cluster.node_by_name.get(node_name)
     return rsc.definition.parameters_for(None if node is None else node.attributes)
 

@@ -52,7 +52,7 @@ def build_image(plan: LabPlan) -> None:
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text.replace("{node}", NODE))
         file.chmod(mode)
-    checkout = [HERE / "inside", *(Path(ROOT, name) for name in ("src", "agents", "scripts", "packages/editable"))]
+    checkout = [HERE / "inside", *(Path(ROOT, name) for name in ("src", "agents", "scripts"))]
     subprocess.run(
         ["sh", HERE / "disk.sh", BUILD, "/etc/passwd", "/etc/group", *_find_python_files(), *checkout], check=True
     )

@@ -7,15 +7,16 @@ import re
 import tomllib
 from collections.abc import Iterator
 
-from quorate._former_names import current_name
 from quorate.cli.main import SUBCOMMANDS
 from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src/quorate"
 MODULE_NAME = re.compile(r"(?<![\w./-])quorate(?:\.\w+)+")
 ALLOWED = {
-    ("model/python.py", "quorate.command"): "the one function that starts the command",
-    ("model/messages/peer_requests.py", "quorate.courier"): "the name of a process group, not of a module",
+    ("host/supervisor/resumed.py", "quorate.supervisor.resumed"): "a name that 0.5.0 starts",
+    ("host/supervisor/trial.py", "quorate.supervisor.trial"): "a name that 0.5.0 starts",
+    ("tools/store/guardian.py", "quorate.store.commands.guardian"): "a name that 0.5.0 starts",
+    ("model/python.py", "quorate.cli.main"): "the one function that starts the command",
     ("tools/confinement/problems.py", "quorate.host.engine.corosync"): "recognizes a process by its command line",
 }
 
@@ -32,7 +33,6 @@ LAYERS = layer_numbers()
 
 def is_forbidden(package: str, name: str) -> bool:
     """Return whether `package` must not name the module, because it is in another package that is not below it."""
-    name = current_name(name) or name
     target = name.split(".")[1]
     if target == package or target not in LAYERS:
         return False
@@ -61,7 +61,7 @@ def test_no_string_names_a_module_of_a_higher_layer() -> None:
 
 
 def test_the_search_finds_hidden_imports() -> None:
-    for name in ("quorate.console.process", "quorate.tools.server", "quorate.command"):
+    for name in ("quorate.console.process", "quorate.tools.server", "quorate.cli.main"):
         assert list(forbidden_names("host", f"import_module('{name}')")) == [name]
     assert (
         list(forbidden_names("host", "'See quorate.cli.main.'\nload('quorate.diagnosis.doctor', 'quorate.toml')")) == []

@@ -107,13 +107,13 @@ def test_every_start_of_python_excludes_the_current_directory() -> None:
 
 def test_a_careless_start_is_found() -> None:
     """This shows that the test above cannot pass by matching nothing."""
-    assert list(careless('exec "$here/python3" -m quorate.command run')) and list(
+    assert list(careless('exec "$here/python3" -m quorate.cli.main run')) and list(
         careless("$(PYTHON) -m quorate.model.options")
     )
     assert not list(careless("exec python3 -EPm quorate.tools.pacemaker_commands")) and not list(
         careless("$(PYTHON) -m bench")
     )
-    assert list(careless_in_python('import sys\nrun([sys.executable, "-m", "quorate.command"])'))
+    assert list(careless_in_python('import sys\nrun([sys.executable, "-m", "quorate.cli.main"])'))
     assert list(careless_in_python('start(sys.executable, "-c", "1")')) and list(
         careless_in_python('boot = "exec /x/python -m a"')
     )

@@ -53,7 +53,7 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     path = tmp_path / "quorate.toml"
     path.write_text(build.settings_toml(SETTINGS, nodes=1, network="127.0.0").format(tmp_path))
     subprocess.run(
-        [sys.executable, "-m", "quorate.command", "keygen", str(tmp_path / "authkey")], check=True, capture_output=True
+        [sys.executable, "-m", "quorate.cli.main", "keygen", str(tmp_path / "authkey")], check=True, capture_output=True
     )
     where = places.places(places.load_settings(path))
     places.make_places(where)

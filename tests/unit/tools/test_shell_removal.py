@@ -32,7 +32,7 @@ def typed(monkeypatch: pytest.MonkeyPatch) -> list[list[str]]:
     lines: list[list[str]] = []
 
     def run(argv: list[str], **_: object) -> subprocess.CompletedProcess[str]:
-        lines.append(argv[argv.index("quorate.command") + 1 :])
+        lines.append(argv[argv.index("quorate.cli.main") + 1 :])
         if "node2" in argv:
             return subprocess.CompletedProcess(argv, 0, SAID, "warning: one is left\n")
         return subprocess.CompletedProcess(argv, 64, "", "error: node1 is this very node\n")

@@ -49,8 +49,8 @@ def test_the_first_files_of_a_node(tmp_path: Path, umask: int) -> None:
         f"{tmp_path}/run",
     ]
     nodes = ["--cluster", "c", "--node", "n1=127.0.0.1", "--node", "n2=127.0.0.2", "--this", "n1"]
-    assert run(umask, "quorate.command", "keygen", f"{tmp_path}/etc/quorate/authkey").returncode == 0
-    result = run(umask, "quorate.command", "init", *nodes, *places, **config)
+    assert run(umask, "quorate.cli.main", "keygen", f"{tmp_path}/etc/quorate/authkey").returncode == 0
+    result = run(umask, "quorate.cli.main", "init", *nodes, *places, **config)
     assert result.returncode == 0, result.stderr
     assert modes(tmp_path) == {
         "etc": 0o755,
@@ -65,7 +65,7 @@ def test_a_daemon_creates_its_directories_with_the_right_modes(tmp_path: Path, u
     """The daemon exits right after that, because it has no key."""
     head = f'state_dir = "{tmp_path}/var/lib"\nrun_dir = "{tmp_path}/run/q"\nkey_file = "{tmp_path}/none"\n'
     (tmp_path / "quorate.toml").write_text(build.settings_toml(head))
-    ended = run(umask, "quorate.command", "run", "--config", str(tmp_path / "quorate.toml"))
+    ended = run(umask, "quorate.cli.main", "run", "--config", str(tmp_path / "quorate.toml"))
     assert ended.returncode == 78 and "there is no key file" in ended.stderr
     (tmp_path / "quorate.toml").unlink()
     assert modes(tmp_path) == {"var": 0o755, "var/lib": 0o750, "run": 0o755, "run/q": 0o755, "run/q/last-exit": 0o644}

@@ -19,7 +19,6 @@ from quorate.analysis.proof.remedies import find_remedies
 from quorate.analysis.proof.text import changed_verdicts, detail_message, format_outcome
 from quorate.analysis.proof.times import read_recorded_durations
 from quorate.analysis.proof.verdicts import FaultVerdict
-from quorate.core.recording import format_1, tags
 from quorate.host.process import realtime
 from quorate.model.cib import Cib
 from quorate.model.sentences import Sentence, say
@@ -107,27 +106,6 @@ def _fault_of_verdict(verdict: FaultVerdict, proof: Proof, remedy: tuple[str, ..
     )
 
 
-def _rebuild_struct(struct_type: type[msgspec.Struct], values: dict[str, object]) -> msgspec.Struct:
-    """Build a struct from its pickled fields. A renamed field may arrive under its old name, which is its encoded name."""
-    attribute_by_old_name = dict(zip(struct_type.__struct_encode_fields__, struct_type.__struct_fields__, strict=True))
-    attribute_by_name = attribute_by_old_name | {name: name for name in struct_type.__struct_fields__}
-    return struct_type(**{attribute_by_name.get(name, name): value for name, value in values.items()})
-
-
-class TaskUnpickler(pickle.Unpickler):
-    """Reads a task, also one that was pickled by the previous release.
-
-    After a package upgrade, the old console keeps running until the next reload, but starts the new worker. Its pickles
-    use the old names of classes and fields.
-    """
-
-    def find_class(self, module: str, name: str) -> object:
-        if (module, name) == ("msgspec._utils", "rebuild"):  # msgspec pickles keyword-only structs as calls of this
-            return _rebuild_struct
-        tag = format_1.CLASS_TAGS.get(module, {}).get(name, "")
-        return tags.CLASSES.get(tag) or super().find_class(module, name)
-
-
 def _limit_process() -> None:
     realtime.end_with_parent(int(sys.argv[1]))
     realtime.set_oom_score(_OOM_SCORE)
@@ -138,5 +116,5 @@ def _limit_process() -> None:
 if __name__ == "__main__":
     _limit_process()
     # Trusted: it comes from the console, which runs as the same user.
-    task = TaskUnpickler(sys.stdin.buffer).load()
+    task = pickle.load(sys.stdin.buffer)
     sys.stdout.buffer.write(msgspec.json.encode(run_task(task)))

@@ -7,12 +7,12 @@ cause is taken from that incident alone, and the step names no service outside i
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from quorate.core.access.visible import mentions_any
 from quorate.core.scheduler.outcome import primitives
+from quorate.diagnosis.doctor import HealthStatement
 from quorate.diagnosis.doctor.recorded_outages import format_cause, has_same_reason
 from quorate.diagnosis.doctor.waits import lost_node_step
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, is_failure, primitive_name
@@ -22,9 +22,6 @@ from quorate.model.words import in_words, message_or_fallback
 from ..values import Text
 from .snapshot import ClusterSnapshot
 from .texts import manager_text
-
-if TYPE_CHECKING:  # A running 0.4.0 can import this file after an upgrade, and its doctor lacks the name.
-    from quorate.diagnosis.doctor import HealthStatement
 
 # The points of the health summary about failures that are over, but not cleaned up.
 _LEFTOVER_CODES = ("next-failed", "failed-before")

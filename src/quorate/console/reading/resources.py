@@ -11,7 +11,7 @@ possible change that would move the resource to another node.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from msgspec.structs import replace
 
@@ -21,6 +21,7 @@ from quorate.core.scheduler.cluster import ResourceVariant
 from quorate.core.scheduler.cluster.queries import parameters
 from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import (
+    HealthStatement,
     OverallState,
     failed_resource_ids,
     state_of,
@@ -39,9 +40,6 @@ from quorate.tools.monitor.status import ShownFailure, failed_actions
 from ..values import Failure, NodeReasons, Place, Reason, Resource, Text, Why
 from .snapshot import ClusterSnapshot, parse_cib
 from .texts import cluster_text, explanation_text, manager_text, mask_message, mask_secrets, message_text
-
-if TYPE_CHECKING:  # A running 0.4.0 can import this file after an upgrade, and its doctor lacks the name.
-    from quorate.diagnosis.doctor import HealthStatement
 
 _KINDS: dict[ResourceVariant, Literal["primitive", "group", "clone", "bundle"]] = {
     ResourceVariant.PRIMITIVE: "primitive",

@@ -7,19 +7,15 @@ would show them.
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from quorate.core.scheduler.cluster import Cluster
-from quorate.diagnosis.doctor import summarize_health
+from quorate.diagnosis.doctor import HealthStatement, summarize_health
 from quorate.model.cib import Cib
 from quorate.model.dates.zones import LocalTime
 from quorate.model.messages.protocol import StatusReply
 from quorate.tools.monitor.status import ClusterStatus, build_status
-
-if TYPE_CHECKING:  # A running 0.4.0 can import this file after an upgrade, and its doctor lacks the name.
-    from quorate.diagnosis.doctor import HealthStatement
 
 
 class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True, dict=True):

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Any, Literal, get_args
+from typing import Any, Literal, get_args
 
 import msgspec
 from msgspec.structs import replace
@@ -20,6 +20,7 @@ from quorate.core.scheduler.cluster import Cluster
 from quorate.core.scheduler.cluster import Node as ScheduledNode
 from quorate.diagnosis import doctor
 from quorate.diagnosis.doctor import (
+    HealthStatement,
     NodeState,
     format_details,
     format_point,
@@ -46,9 +47,6 @@ from .incidents import incident_records, questions
 from .resources import top_level_resources, with_crash_loop
 from .snapshot import ClusterSnapshot
 from .texts import manager_text, mask_message, mask_secrets, message_text
-
-if TYPE_CHECKING:  # A running 0.4.0 can import this file after an upgrade, and its doctor lacks the name.
-    from quorate.diagnosis.doctor import HealthStatement
 
 _FENCING_STATES: Mapping[str, FencingState] = {state: state for state in get_args(FencingState)}
 _encoder = msgspec.json.Encoder(order="deterministic")
@@ -88,8 +86,7 @@ def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, s
         resources=services,
         incidents=tuple(record.incident for record in incident_records(snapshot)),
         outage=_outage(snapshot, points[0], warnings) if verdict.level == "error" else None,
-        # A running 0.4.0 can import this file after an upgrade, and its doctor has no verdict.
-        failover=_failover(snapshot) if hasattr(doctor, "summarize_verdict") else None,
+        failover=_failover(snapshot),
     )
     return msgspec.structs.replace(result, etag=digest(msgspec.structs.replace(result, at=0)))
 
@@ -118,8 +115,7 @@ def digest(value: object) -> str:
 def fencing_history(reply: StatusReply) -> tuple[Fencing, ...]:
     """Return the fencing history, newest first."""
     records = list(reply.fences)  # They are in the order of the log.
-    # A running 0.4.0 can import this file after an upgrade, and its reply lacks the field.
-    for cancelled in getattr(reply, "cancelled_fences", ()):
+    for cancelled in reply.cancelled_fences:
         later_indexes = (index for index, record in enumerate(records) if record.began_at > cancelled.began_at)
         records.insert(next(later_indexes, len(records)), cancelled)
     return tuple(

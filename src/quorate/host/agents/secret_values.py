@@ -9,8 +9,7 @@ from quorate.core import effects as fx
 from quorate.host import clock
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.timers import Loop, Timer
-from quorate.host.secrets import SecretError, SecretStore, with_secrets
-from quorate.host.state.secret_arrival import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS
+from quorate.host.secrets import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS, SecretError, SecretStore, with_secrets
 from quorate.host.state.secret_exchange import SecretExchange
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.secrets import MARK

@@ -7,14 +7,12 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import TYPE_CHECKING, ParamSpec, TypeVar
+from typing import ParamSpec, TypeVar
 
 from quorate.base.shortages import RETRY_SECONDS, TryAgain, try_start_thread
 
 from .. import clock
-
-if TYPE_CHECKING:  # The supervisor of an earlier release may import this module beside its own `timers`.
-    from .timers import Loop
+from .timers import Loop
 
 THREADS_MAX = 64  # Further calls wait.
 _P = ParamSpec("_P")

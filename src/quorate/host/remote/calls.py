@@ -27,8 +27,7 @@ from quorate.host.agents import bundle_keys
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.retries import wait_until_possible
 from quorate.host.keys import remote_key_of
-from quorate.host.secrets import SecretError, SecretStore
-from quorate.host.state.secret_arrival import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS
+from quorate.host.secrets import ARRIVAL_POLL_SECONDS, ARRIVAL_WAIT_SECONDS, SecretError, SecretStore
 from quorate.model.cib import bundles
 from quorate.model.entries import ActionRequest
 from quorate.model.files import remote_key

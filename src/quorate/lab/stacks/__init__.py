@@ -2,8 +2,6 @@
 heartbeat engine, or with Corosync.
 """
 
-from quorate.base import aliases
-
 from .configuration import VIRTUAL_IP, Configuration, web_server_files
 from .quorate import QuorateCorosyncStack, QuorateStack
 from .stack import ClusterStack, StackError
@@ -17,5 +15,3 @@ __all__ = [
     "StackError",
     "web_server_files",
 ]
-
-aliases.add_former_names(__name__, submodules=("configuration", "quorate", "stack"))

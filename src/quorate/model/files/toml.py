@@ -69,8 +69,7 @@ def text_of(data: bytes, source: str, too_long_remedy: Sentence | str = WRONG_FI
     try:
         return saved_text.text_of(data)
     except saved_text.NotText as error:
-        # After an upgrade, `saved_text` may be the previous release's, whose errors have no `localized_message`.
-        raise SettingsError([_file_error(source, error.said, saved_text.REMEDY)]) from None
+        raise SettingsError([_file_error(source, error.localized_message, saved_text.REMEDY)]) from None
 
 
 def values_of(text: str, source: str = "") -> dict[str, Any]:

@@ -23,8 +23,9 @@ from quorate.base.process_stat import read_stat
 
 from .holding import boottime_now
 
-# Every release recognizes a guardian by this name in its command line. `quorate._former_names` resolves it.
-GUARDIAN_MODULE = "quorate.tools.store.guardian"
+GUARDIAN_MODULE = "quorate.store.commands.guardian"
+# A guardian has one of these in its command line. Programs of 0.5.0 use the second, and their jobs outlive an upgrade.
+_GUARDIAN_NAMES = (GUARDIAN_MODULE.encode(), b"quorate.tools.store.guardian")
 KILL_DELAY_SECONDS = 5.0  # between SIGTERM and SIGKILL
 _POLL_SECONDS = 0.05
 _PR_SET_CHILD_SUBREAPER = 36
@@ -126,9 +127,9 @@ def is_guardian(process: Process) -> bool:
     The guardian forks the job's main process, which has the same command line until it executes the command. Only the
     guardian is a process group leader.
     """
-    return process.group_id == process.pid and read_proc_file(process.pid, "cmdline").split(b"\0")[3:4] == [
-        GUARDIAN_MODULE.encode()
-    ]
+    if process.group_id != process.pid:
+        return False
+    return any(name in _GUARDIAN_NAMES for name in read_proc_file(process.pid, "cmdline").split(b"\0")[3:4])
 
 
 def set_subreaper(is_subreaper: bool) -> None:

@@ -1,8 +1,7 @@
 """Prints an excerpt of this node's configuration history or log as JSON, with secrets masked, for the web console.
 
 Usage: `python -m quorate.tools.report.excerpts history DIRECTORY`, or `... log FILE SINCE UNTIL`. An empty FILE means
-the journal. `... doctor CONFIG` prints the doctor's report for a service of 0.3.0 that awaits its reload.
-`... configuration DIRECTORY NUMBER` prints a past CIB for a restore, and therefore with its secrets.
+the journal. `... configuration DIRECTORY NUMBER` prints a past CIB for a restore, and therefore with its secrets.
 """
 
 from __future__ import annotations
@@ -17,7 +16,6 @@ import msgspec
 from quorate.model.masking.agent_output import mask_agent_output
 from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages.console_logins import HistoryChange, LogExcerpt
-from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.settings import SettingsError
 
 from ..failure import CommandFailed
@@ -74,22 +72,10 @@ def log_excerpt(path: str, since: int, until: int, state_dir: Path | None = None
     )
 
 
-def _doctor_report(config: Path) -> DoctorReport:
-    from quorate.diagnosis.doctor import examine_cluster
-
-    from ..doctor.console_report import build_report
-    from ..doctor.gathering import gather_facts
-
-    gathered = gather_facts(config, None, os.environ)
-    return build_report(examine_cluster(gathered.facts), gathered)
-
-
 def _excerpt(subject: str, path: str, arguments: list[str]) -> bytes:
     if subject == "configuration":
         entry = ConfigurationHistory(Path(path)).find_by_number(*arguments)
         return b"" if entry is None else entry.cib.serialize()
-    if subject == "doctor":
-        return msgspec.json.encode(_doctor_report(Path(path)))
     if subject == "history":
         return msgspec.json.encode(list(latest_changes(Path(path))))
     since, until, *state_dir = arguments

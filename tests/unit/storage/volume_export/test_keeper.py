@@ -96,7 +96,7 @@ def test_the_command_starts_a_keeper_that_exits_by_itself(node: Node) -> None:  
     environment = {**os.environ, "QUORATE_RUN": str(node.run)}
     for _ in range(2):
         subprocess.run(
-            [sys.executable, "-m", "quorate.command", "fronts"], env=environment, check=True, timeout=PATIENCE_SECONDS
+            [sys.executable, "-m", "quorate.cli.main", "fronts"], env=environment, check=True, timeout=PATIENCE_SECONDS
         )
         assert (node.run / "fronts/socket").exists()
     assert node.agent("monitor") == (7, "")

@@ -45,7 +45,7 @@ def init(home: Path, *more: str, n1: str = "127.0.0.1", n2: str = "127.0.0.2") -
 
 
 def test_help_imports_no_subcommand() -> None:
-    argv = [sys.executable, "-v", "-Pm", "quorate.command", "--help"]
+    argv = [sys.executable, "-v", "-Pm", "quorate.cli.main", "--help"]
     result = subprocess.run(argv, capture_output=True, text=True, check=True)
     assert "doctor" in result.stdout and "import 'quorate.cli.wrapper'" in result.stderr
     assert not re.search(r"import 'quorate\.(core|cli\.(keygen|setup|stop))\b", result.stderr)
