@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.core.fencing import execution
+from quorate.core.fencing import job_runner
 from quorate.core.fencing.jobs import FenceJob
 from quorate.core.fencing.plan import RebootSplit
 from quorate.core.lost_nodes import waits
@@ -58,7 +58,7 @@ def crash_engine(*gaps_s: int) -> bool:
     return any("runs fence off" in line or "runs fence reboot" in line for line in cluster.world.trace)
 
 
-@mock.patch.object(execution, "choose_reboot_split", lambda *_, is_target_verified: RebootSplit.IF_POSSIBLE)
+@mock.patch.object(job_runner, "choose_reboot_split", lambda *_, is_target_verified: RebootSplit.IF_POSSIBLE)
 def test_a_node_may_be_switched_on_by_hand_between_off_and_on() -> None:
     cluster = request_reboot(0)
     node = cluster.nodes["n3"]
@@ -119,7 +119,7 @@ def test_a_second_supply_that_a_minority_switches_on_is_caught() -> None:
     def lose_quorum() -> None:
         run_for(lose_victim_of_withdrawn_reboot(keeps_quorum=False, has_two_supplies=True), 20 * SECOND)
 
-    assert_catches(mock.patch.object(execution, "may_undo_unseen_fencing", lambda *_: False), lose_quorum, "supply-on")
+    assert_catches(mock.patch.object(job_runner, "may_undo_unseen_fencing", lambda *_: False), lose_quorum, "supply-on")
 
 
 def test_a_second_supply_that_is_switched_on_during_a_fencing_is_caught() -> None:
@@ -131,7 +131,7 @@ def test_a_second_supply_that_is_switched_on_during_a_fencing_is_caught() -> Non
         cluster.ask("n1", reboot, lambda _: None)
         run_for(cluster, 8 * SECOND)
 
-    assert_catches(mock.patch.object(execution, "yields_to_later_fencing", lambda *_: False), fence_again, "supply-on")
+    assert_catches(mock.patch.object(job_runner, "yields_to_later_fencing", lambda *_: False), fence_again, "supply-on")
 
 
 def test_a_power_off_for_an_earlier_boot_is_caught() -> None:

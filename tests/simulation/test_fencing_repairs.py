@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.core.fencing import execution, unfencing
+from quorate.core.fencing import job_runner, unfencing
 from quorate.core.manager.clients import fencing_repairs
 from quorate.core.manager.fork_adoption import ForkAdoption
 from quorate.model.ids import SECOND
@@ -255,7 +255,7 @@ def test_two_halves_that_unfence_themselves_after_slow_stops_do_not_both_write(i
             assert len(writers) < 2, "two writers"
         assert writers
 
-    assert_catches(mock.patch.object(execution, "refencing_steps", lambda *_: ()), scenario, "two writers")
+    assert_catches(mock.patch.object(job_runner, "refencing_steps", lambda *_: ()), scenario, "two writers")
 
 
 def test_an_unfencing_does_not_switch_off_a_node_that_is_booting() -> None:

@@ -7,8 +7,8 @@ from unittest import mock
 import pytest
 
 from quorate.core.fencing import power_evidence
-from quorate.core.fencing.execution import FenceExecution
 from quorate.core.fencing.machine import Fencer
+from quorate.core.fencing.targets import FenceTargets
 from quorate.core.manager.last_survivor import LastSurvivor
 from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, encode_signs
 from quorate.core.replication import survivor_mark
@@ -19,7 +19,7 @@ from quorate.model.ids import SECOND
 from .outages import Outage
 from .regressions import assert_catches
 
-IGNORE_POWER_AT_COMMAND = mock.patch.object(FenceExecution, "_requires_off", lambda *_: False)
+IGNORE_POWER_AT_COMMAND = mock.patch.object(FenceTargets, "requires_off", lambda *_: False)
 
 
 def outlive_n2() -> Outage:

@@ -152,7 +152,7 @@ def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
 def test_a_restarted_node_that_acquires_the_grant_does_not_suspect_the_node_that_has_just_left(monkeypatch) -> None:
     """The third node had quorum until a moment ago, so no other partition can have had the grant."""
     # The restarted node becomes the DC only with the timing of a node that leaves at once, as under a DC with 0.4.0.
-    monkeypatch.setattr("quorate.core.controller.absence._needs_absent_votes", lambda *_: False)
+    monkeypatch.setattr("quorate.core.controller.leaving_votes._needs_absent_votes", lambda *_: False)
     world = World(1)
     cluster = AdministeredCluster(world, ["n1", "n2", "n3"], (LOCK_ARBITER,))
     first, second, _ = cluster.nodes.values()

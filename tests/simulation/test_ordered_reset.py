@@ -5,7 +5,7 @@ from unittest import mock
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.core.fencing import execution, requester
+from quorate.core.fencing import job_runner, requester
 from quorate.model.ids import SECOND, SELF_FENCING_DEVICE
 from quorate.model.words.reports import format_report
 from tests.simulation.regressions import assert_catches
@@ -50,7 +50,7 @@ def test_a_new_boot_proves_the_reset(size, settings):
         assert "n1" not in manager._cluster.promises.expired_in_term, "the new boot counts as off"
         assert site.reset == ["n1"] and site.owners("db")
 
-    assert_catches(mock.patch.object(execution, "NEW_BOOT_DEVICE", SELF_FENCING_DEVICE), scenario, "counts as off")
+    assert_catches(mock.patch.object(job_runner, "NEW_BOOT_DEVICE", SELF_FENCING_DEVICE), scenario, "counts as off")
 
 
 def test_a_node_that_cannot_be_reset_gets_the_true_reason():

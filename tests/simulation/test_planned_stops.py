@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.controller.absence import AbsentNodeWaits
+from quorate.core.controller.leaving_votes import LeavingVotes
 from quorate.core.manager import situation
 from quorate.core.manager.leave_consent import LeaveConsent
 from quorate.core.manager.own_promise import OwnPromise
@@ -126,7 +126,7 @@ def test_no_vote_is_kept_when_a_slow_stop_has_used_up_the_escalation_time():
         SlowStops(stop_ns=12 * SECOND).inject(stops.cluster)
         stops.stop("n3", "n1", gap_s=1, wait_s=49)
 
-    assert_catches(mock.patch.object(AbsentNodeWaits, "on_shutdown_asked"), scenario, "a node was reset")
+    assert_catches(mock.patch.object(LeavingVotes, "on_shutdown_asked"), scenario, "a node was reset")
 
 
 def test_the_last_node_restarts_nothing_while_two_others_leave_together():
@@ -140,7 +140,9 @@ def test_the_last_node_restarts_nothing_while_two_others_leave_together():
         assert stops.cluster.outcome.start_count == start_count and not stops.owners, "a needless start"
 
     forgotten = property(lambda _: frozenset(), lambda *_: None)
-    assert_catches(mock.patch.object(AbsentNodeWaits, "_let_go_nodes", forgotten), scenario, "a needless start")
+    assert_catches(
+        mock.patch.object(LeavingVotes, "_let_go_nodes", forgotten, create=True), scenario, "a needless start"
+    )
 
 
 @pytest.mark.soak

@@ -8,8 +8,8 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.core.fencing import execution, host_checks
-from quorate.core.fencing.execution import FenceExecution
+from quorate.core.fencing import execution, host_checks, job_runner
+from quorate.core.fencing.targets import FenceTargets
 from quorate.model.fencing import machines, trust
 
 from .pair_race import NODES
@@ -93,7 +93,7 @@ def test_the_bmc_of_a_replaced_machine_makes_no_second_owner():
         site.split()
         site.settle()
 
-    assert_catches(mock.patch.object(FenceExecution, "_has_target", lambda *_: True), scenario, "two-owners")
+    assert_catches(mock.patch.object(FenceTargets, "is_verified", lambda *_: True), scenario, "two-owners")
 
 
 @pytest.mark.parametrize(
@@ -105,7 +105,7 @@ def test_the_bmc_of_a_replaced_machine_makes_no_second_owner():
             mock.patch.object(machines, "machine_kind_of", lambda *_: "physical"),
             "two-owners",
         ),
-        (device_stories.suspension, mock.patch.object(execution, "resumption_notice_ms", lambda *_: 0), "two-owners"),
+        (device_stories.suspension, mock.patch.object(job_runner, "resumption_notice_ms", lambda *_: 0), "two-owners"),
         (
             device_stories.split_after_migration,
             mock.patch.object(host_checks, "must_locate_guest", lambda *_: False),

@@ -5,8 +5,8 @@ If its vote is needed, it also waits a moment for a node that is not heard yet.
 
 from unittest import mock
 
-from quorate.core.controller import absence
-from quorate.core.controller.absence import AbsentNodeWaits
+from quorate.core.controller import leaving_votes
+from quorate.core.controller.leaving_votes import LeavingVotes
 from quorate.model.ids import SECOND
 from tests.simulation.patient_cluster import PatientCluster
 from tests.simulation.regressions import assert_catches
@@ -32,7 +32,7 @@ def test_the_vote_is_replaced_before_it_goes():
         assert not {("n1", "quorum-lost"), ("n1", "web has stopped")} & {*patient.harm}, "outage"
         assert patient.nodes["n2"].has_departed
 
-    assert_catches(mock.patch.object(AbsentNodeWaits, "wait_for_joining_nodes", lambda *_: False), scenario, "outage")
+    assert_catches(mock.patch.object(LeavingVotes, "wait_for_joining_nodes", lambda *_: False), scenario, "outage")
 
 
 def test_the_wait_ends_after_a_token_timeout():
@@ -61,7 +61,7 @@ def test_a_needed_vote_stays_for_a_node_that_is_heard_only_seconds_later():
         assert not {("n1", "quorum-lost"), ("n1", "web has stopped")} & {*patient.harm}, "outage"
         assert patient.nodes["n2"].has_departed
 
-    assert_catches(mock.patch.object(absence, "_needs_absent_votes", lambda *_: False), scenario, "outage")
+    assert_catches(mock.patch.object(leaving_votes, "_needs_absent_votes", lambda *_: False), scenario, "outage")
 
 
 def test_a_needed_vote_goes_if_no_node_starts():

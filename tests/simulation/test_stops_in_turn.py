@@ -12,7 +12,7 @@ from tests.simulation.regressions import assert_catches
 def test_the_stopped_nodes_are_not_fenced(monkeypatch):
     monkeypatch.setitem(protections.ALL_VOTERS, "four-lock", protections.Voters(4, "lock", holds_grant=True))
     # The nodes leave one by one only if none waits for an absent node, as under a DC with 0.4.0.
-    monkeypatch.setattr("quorate.core.controller.absence._needs_absent_votes", lambda *_: False)
+    monkeypatch.setattr("quorate.core.controller.leaving_votes._needs_absent_votes", lambda *_: False)
 
     def scenario():
         cluster = form_cluster("primitive", "device", "four-lock")

@@ -46,7 +46,7 @@ def delay_after_split_ms(cluster: SimulatedCluster) -> int:
     delays = [
         turns.schedule.first_turn_ms
         for manager in managers
-        for turns in manager.fencer._execution.turns_by_target.values()
+        for turns in manager.fencer._execution.targets.turns_by_target.values()
     ]
     assert len(delays) == 2 and delays[0] == delays[1]
     return delays[0]

@@ -6,7 +6,7 @@ import functools
 from typing import Any
 from unittest import mock
 
-from quorate.core.fencing import execution
+from quorate.core.fencing import job_runner
 from quorate.core.lost_nodes.rest_of_token import RestOfToken
 from quorate.core.manager.feeder_terms import FeederLink
 from quorate.core.manager.leave_consent import LeaveConsent
@@ -44,4 +44,4 @@ def lease_ignored() -> list[Any]:
 
 @mutant("a hypervisor's reboot counts at once, although it may have resumed the guest")
 def resumption_ignored() -> list[Any]:
-    return [mock.patch.object(execution, "mark_resuming_steps", lambda steps, *_: list(steps))]
+    return [mock.patch.object(job_runner, "mark_resuming_steps", lambda steps, *_: list(steps))]

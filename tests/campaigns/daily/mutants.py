@@ -33,7 +33,7 @@ from quorate.core.controller.firing import ActionDispatcher
 from quorate.core.controller.transition import Transition
 from quorate.core.executor import activity, results
 from quorate.core.fencing import execution, last_owners, plan, race
-from quorate.core.fencing.execution import FenceExecution
+from quorate.core.fencing.job_runner import JobRunner
 from quorate.core.fencing.turns import Turns
 from quorate.core.lost_nodes.engine_restarts import EngineRestarts
 from quorate.core.manager.clients.dlm_requests import DlmFenceRequests
@@ -503,7 +503,7 @@ def no_retry_in_turn() -> list[Any]:
     In a two-node fence race, a turn is the period in which one of the nodes may fence.
     """
     return [
-        mock.patch.object(FenceExecution, "_may_retry_in_turn", lambda *facts: False),
+        mock.patch.object(JobRunner, "_may_retry_in_turn", lambda *facts: False),
         mock.patch.object(Turns, "backoff_ns", lambda self, *facts: self.begins_at(1) - self.began_at),
     ]
 

@@ -122,11 +122,11 @@ def requested_is_fenced() -> list[Any]:
 
 @mutant("a fence device that falsely reported a node as off is trusted again", kinds="partition device-lies")
 def liar_trusted() -> list[Any]:
-    from quorate.core.fencing import execution, requester
+    from quorate.core.fencing import job_runner, requester
 
     return [
         mock.patch.object(module, "distrusted_devices_for", lambda state, target: {})
-        for module in (execution, requester)
+        for module in (job_runner, requester)
     ]
 
 

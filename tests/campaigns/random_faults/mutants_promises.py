@@ -26,7 +26,7 @@ import msgspec
 from quorate.core.arbitration.continuity import QuorumContinuity
 from quorate.core.arbitration.lineages import RequestLineages
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.fencing.execution import FenceExecution
+from quorate.core.fencing.job_runner import JobRunner
 from quorate.core.fencing.turns import Turns
 from quorate.core.lost_nodes import promise_expiry
 from quorate.core.manager import feeder_terms, own_promise, watchdog_waits
@@ -263,6 +263,6 @@ def expiry_not_on_disk() -> list[Any]:
 @mutant("the serving node does not use its fencing delay for another attempt", kinds="calm-cut", recipes="fencing")
 def fencing_not_retried() -> list[Any]:
     return [
-        mock.patch.object(FenceExecution, "_may_retry_in_turn", lambda *facts: False),
+        mock.patch.object(JobRunner, "_may_retry_in_turn", lambda *facts: False),
         mock.patch.object(Turns, "backoff_ns", lambda self, *facts: self.begins_at(1) - self.began_at),
     ]

@@ -40,6 +40,7 @@ from quorate.model.values import parse_digits
 from . import requests
 from .absence import AbsentNodeWaits
 from .backoff import ActionBackoff, backoff_key
+from .leaving_votes import LeavingVotes
 from .requests import action_request, operation_identity
 from .transition import MIGRATION_ENDS, InFlightAction, Transition, executor_of, fence_action, is_fencing, parse_int
 
@@ -226,10 +227,16 @@ class ActionDispatcher:
     """The part of the controller that starts the actions of a transition as soon as they may start."""
 
     def __init__(
-        self, fencer: FencerForController, absence: AbsentNodeWaits, backoff: ActionBackoff, effects: fx.Effects
+        self,
+        fencer: FencerForController,
+        absence: AbsentNodeWaits,
+        leaving_votes: LeavingVotes,
+        backoff: ActionBackoff,
+        effects: fx.Effects,
     ) -> None:
         self._fencer = fencer
         self._absence = absence
+        self._leaving_votes = leaving_votes
         self._backoff = backoff
         self._effects = effects
         # keys of the actions that were submitted to the log and are not applied yet
@@ -291,7 +298,7 @@ class ActionDispatcher:
                 return (
                     transition.is_done_on(action.node or "")
                     and not _has_operations_in_flight(action.node or "", state)
-                    and not self._absence.wait_for_joining_nodes(
+                    and not self._leaving_votes.wait_for_joining_nodes(
                         action.node or "", situation, now, state, escalation_ms
                     )
                 )

@@ -46,6 +46,7 @@ from .backoff import ActionBackoff
 from .current_transition import ABORT_WAIT_TIMER, CurrentTransition
 from .entry_reactions import EntryReactions
 from .firing import PAUSE_TIMER, ActionDispatcher
+from .leaving_votes import LeavingVotes
 from .requests import ACTION_TIMEOUT_TIMER, ActionTimeouts
 from .run_requests import ABORT_AFTER_WAIT, ABORT_AT_ONCE, RETRY_NS, RETRY_TIMER, RunRequests
 from .scheduler_runs import RecheckSchedule, SchedulerFailures, must_defer_recheck
@@ -77,8 +78,11 @@ class Controller(ManagerPart):
         self._timeouts = ActionTimeouts(self._effects)
         # A lost node is not fenced at once. With fencing disabled, it is presumed off after a wait.
         self._absent_node_waits = AbsentNodeWaits(token_ms, self._effects)
+        self._leaving_votes = LeavingVotes(self._effects)
         self._backoff = ActionBackoff(self._report_repeating_action)
-        self._dispatcher = ActionDispatcher(fencer, self._absent_node_waits, self._backoff, self._effects)
+        self._dispatcher = ActionDispatcher(
+            fencer, self._absent_node_waits, self._leaving_votes, self._backoff, self._effects
+        )
         self._current = CurrentTransition(node, self._effects)
         self._runs = RunRequests(self._current, self._effects)
         self._reactions = EntryReactions(
@@ -177,6 +181,7 @@ class Controller(ManagerPart):
 
     def _on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         previous, self.situation = self.situation, situation
+        self._leaving_votes.on_situation(situation, self.token_ms, now, state)
         self._absent_node_waits.on_situation(situation, now, state)
         self._current.incarnation = situation.incarnation
         self._manager_grace.on_situation(situation, now)
@@ -274,7 +279,7 @@ class Controller(ManagerPart):
             case entries.Change() if event.rc == 0 and event.changed:
                 self._effects += entry_reports.report_change(entry)
             case entries.ShutdownAsked():
-                self._absent_node_waits.on_shutdown_asked(entry.node, now)
+                self._leaving_votes.on_shutdown_asked(entry.node, now)
             case _:
                 pass
         if self._is_dc:

@@ -5,7 +5,7 @@ that the request became obsolete, not that it failed. A result `by_hand` is an o
 off.
 
 - `requester` decides when a request is put into the log, and `request_delays` how long it waits in a fence race.
-- `plan` chooses the devices and steps, and `execution` runs them.
+- `plan` chooses the devices and steps, `execution` begins the jobs, and `job_runner` runs them.
 - `expiry` ends a request whose executor is gone, and `confirmations` one that an operator answers.
 - `own_fencing` decides what this node does if it is the target.
 
@@ -36,9 +36,10 @@ from quorate.model.sentences import LocalizedText, say
 from . import own_fencing
 from .confirmations import CONFIRMATION_TIMER, OperatorConfirmations
 from .due_requests import find_open_fence
-from .execution import JOB_TIMER, FenceExecution
+from .execution import FenceExecution
 from .expiry import EXPIRY_TIMER, RequestExpiry
 from .failover_report import FailoverReporter
+from .job_runner import JOB_TIMER
 from .last_owners import SharedLoadTracker
 from .metadata import MetadataLoads
 from .observations import times_to_store
@@ -86,7 +87,7 @@ class Fencer(ManagerPart):
         self._metadata_loads = MetadataLoads()
         self._wall = WallTime()
         self._execution = FenceExecution(node, self._metadata_loads.capabilities, self._wall, self._outputs, engine)
-        self._execution.set_token_timeout(token_ms)
+        self._execution.runner.set_token_timeout(token_ms)
         self._stale_requests = StaleRequests(token_ms)
         self.carrier = OwnCarrier(network_links)  # `ArbitrationInputs` keeps it up to date.
         self.failover_reporter = FailoverReporter(node)
@@ -95,10 +96,10 @@ class Fencer(ManagerPart):
         self._power_evidence = PowerEvidence(self._outputs)
         self._operator_confirmations = OperatorConfirmations(node, self._wall, self._outputs)
         self._expiry = RequestExpiry(node, self._wall, self._outputs)
-        self._delays = RequestDelays(token_ms, self.load_tracker, self.carrier, self._execution, self._wall)
+        self._delays = RequestDelays(token_ms, self.load_tracker, self.carrier, self._execution.targets, self._wall)
         self._requester = FenceRequester(
             node,
-            self._execution,
+            self._execution.targets,
             self._metadata_loads,
             self._delays,
             self._expiry,
@@ -114,7 +115,7 @@ class Fencer(ManagerPart):
 
     def set_token_timeout(self, token_ms: int) -> None:
         self._delays.token_ms = token_ms
-        for part in (self._execution, self._stale_requests):
+        for part in (self._execution.runner, self._stale_requests):
             part.set_token_timeout(token_ms)
 
     def unfinished_requests(self) -> tuple[str, ...]:
@@ -137,10 +138,10 @@ class Fencer(ManagerPart):
 
     def fence_only_if_off(self, peer: str) -> None:
         """Ask about the peer's power for as long as it is unseen, and send no command unless it is off."""
-        self._execution.unmet_peer = peer
+        self._execution.targets.unmet_peer = peer
 
     def is_reported_off(self, node: str, now: int, state: ReplicatedState) -> bool:
-        return self._execution.off_devices(node, state.boot_ids.get(node, ""), now) is not None
+        return self._execution.targets.off_devices(node, state.boot_ids.get(node, ""), now) is not None
 
     def delay_left_ns(self, target: str, now: int, state: ReplicatedState) -> int:
         """Return how long the open request to fence a lost node still waits. Only its executor knows of later turns."""
@@ -149,7 +150,7 @@ class Fencer(ManagerPart):
         request = fence.request
         if (job := self._execution.jobs.get(request.id)) is not None:
             return max(0, self._execution.next_command_at(job, now, state) - now)
-        if request.id in self._execution.unapplied_results:
+        if request.id in self._execution.pending_results.unapplied:
             return 0
         return max(0, self._expiry.open_since.get(request.id, now) + request.delay_ms * MILLISECOND - now)
 
@@ -243,7 +244,7 @@ class Fencer(ManagerPart):
             case ev.EntryLost():
                 self._on_entry_lost(event, now, state)
             case ev.AgentExited():
-                self._execution.on_agent_exited(event, now, state)
+                self._execution.runner.on_agent_exited(event, now, state)
             case ev.MetadataLoaded():
                 self._on_metadata_loaded(event, now, state)
             case ev.TimerFired():
@@ -265,7 +266,7 @@ class Fencer(ManagerPart):
         is_for_evidence = isinstance(event, (group.EngineStatus, group.LinkChanged, group.ViewChanged)) or (
             isinstance(event, ev.TimerFired) and event.name == CHECKS_TIMER
         )
-        if self._power_evidence.is_active or execution.jobs or execution.unmet_peer or is_for_evidence:
+        if self._power_evidence.is_active or execution.jobs or execution.targets.unmet_peer or is_for_evidence:
             situation = self._requester.situation
             context = EvidenceContext(moment, situation, execution, capabilities, self._wall, self.token_ms)
             self._power_evidence.handle(event, context)
@@ -292,15 +293,17 @@ class Fencer(ManagerPart):
                     self._requester.end_backoff(now)
                     self._execution.on_configuration_changed(now)
                 self._outputs += self._metadata_loads.request_new_agents(state.cib, now)
-                if self._execution.observed_times:
-                    self._execution.observed_times = times_to_store(self._execution.observed_times, state.cib)
+                if self._execution.runner.observed_times:
+                    self._execution.runner.observed_times = times_to_store(
+                        self._execution.runner.observed_times, state.cib
+                    )
             case (
                 entries.ActionResult(agent_class="stonith", operation="start", rc=0, status=0)
                 | entries.HistoryCleared(fences=False)
             ):
                 self._requester.end_backoff(now)
                 if isinstance(entry, entries.HistoryCleared):
-                    self._power_evidence.repeat_failed_checks(entry, self._execution.device_answers, now)
+                    self._power_evidence.repeat_failed_checks(entry, self._execution.targets.device_answers, now)
             case entries.FenceRequest():
                 self._requester.on_request_applied(entry)
                 self._expiry.on_request_applied(entry, now, state)
@@ -320,7 +323,7 @@ class Fencer(ManagerPart):
             self._execution.start_job(request, now, state, deadlines)
 
     def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState, *, is_repeat: bool) -> None:
-        device_ms = self._execution.device_ms_by_request.pop(result.id, None)
+        device_ms = self._execution.pending_results.device_ms_by_request.pop(result.id, None)
         self._execution.on_result_applied(result, now)
         if result.target == self.node and result.is_obsolete:
             self.load_tracker.may_peer_be_fencing = False
@@ -374,7 +377,7 @@ class Fencer(ManagerPart):
 
         A write that the log loses is repeated in the next view.
         """
-        situation, observed_times = self._requester.situation, self._execution.observed_times
+        situation, observed_times = self._requester.situation, self._execution.runner.observed_times
         if situation is None or not situation.synced or not observed_times:
             return
         times = times_to_store(observed_times, state.cib) if self.load_tracker.has_met_rival else {}

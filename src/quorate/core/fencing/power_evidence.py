@@ -33,12 +33,14 @@ from quorate.model.fencing.outcomes import is_power_device
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.words import in_words
 
+from .agent_effects import agent_effect
 from .device_answers import AnswerRegistry
 from .device_checks import FailedCheck, checks_of, failed_checks_update
 from .device_times import is_passive
 from .execution import FenceExecution
 from .jobs import FenceJob
 from .plan import REASON_CHARS_MAX, FenceLevel, agent_failure_message, choose_executor, levels_for
+from .targets import FenceTargets
 from .wall import WallTime
 
 TIMER = "fencing-evidence"
@@ -68,6 +70,10 @@ class EvidenceContext(msgspec.Struct, frozen=True):
     capabilities_by_agent: Mapping[str, AgentCapabilities]
     wall: WallTime
     token_ms: int
+
+    @property
+    def targets(self) -> FenceTargets:
+        return self.execution.targets
 
 
 class Inquiry(msgspec.Struct):
@@ -150,7 +156,7 @@ class PowerEvidence:
                 if _is_check_due(device, action, inquiry, context):
                     self._ask(device, inquiry, now, context, action)
                     return
-                answers = context.execution.device_answers.get(device, inquiry.target, inquiry.boot_id)
+                answers = context.targets.device_answers.get(device, inquiry.target, inquiry.boot_id)
                 if answers.failure or answers.is_wrong:
                     failed_checks.append(FailedCheck(device.id, inquiry.target, answers.failure))
             if update := failed_checks_update(failed_checks, situation.node, now, state):
@@ -192,7 +198,7 @@ class PowerEvidence:
             case group.LinkChanged(up=True):
                 self._forget(moment.name_of(event.peer), context)
             case group.LinkChanged() if event.cause in (CAUSE_REPORTED_OFF, CAUSE_LOST_ELSEWHERE):
-                context.execution.token_ends_at[moment.name_of(event.peer)] = next(
+                context.targets.token_ends_at[moment.name_of(event.peer)] = next(
                     (silence.timeout_at for silence in self._silent_peers if silence.peer == event.peer),
                     moment.now + context.token_ms * MILLISECOND,
                 )
@@ -201,14 +207,14 @@ class PowerEvidence:
         """Discard all answers about a node that is heard again, also the one that is still to come."""
         if inquiry := self._inquiry_by_target.pop(target, None):
             inquiry.silence = inquiry.job = None
-        context.execution.off_reports.pop(target, None)
-        context.execution.token_ends_at.pop(target, None)
+        context.targets.off_reports.pop(target, None)
+        context.targets.token_ends_at.pop(target, None)
 
     def _update_inquiries(self, context: EvidenceContext) -> None:
         moment, execution = context.moment, context.execution
         silences = {moment.name_of(silence.peer): silence for silence in self._silent_peers}
         jobs = {job.request.target: job for job in execution.jobs.values() if job.is_waiting(moment.now)}
-        targets = {*silences, *jobs, execution.unmet_peer} - {""}
+        targets = {*silences, *jobs, context.targets.unmet_peer} - {""}
         for target in sorted(targets | self._inquiry_by_target.keys()):
             boot_id = moment.state.boot_ids.get(target, "")
             inquiry = self._inquiry_by_target.setdefault(target, Inquiry(target, boot_id))
@@ -248,8 +254,15 @@ class PowerEvidence:
             action, CHECK_TIMEOUT_MS if action == "status" else options.stonith_timeout_ms
         )
         self._outputs.append(
-            context.execution.agent_effect(
-                key, device, action, timeout_ms, inquiry.target, inquiry.boot_id, context.moment.state
+            agent_effect(
+                context.capabilities_by_agent,
+                key,
+                device,
+                action,
+                timeout_ms,
+                inquiry.target,
+                inquiry.boot_id,
+                context.moment.state,
             )
         )
 
@@ -261,7 +274,7 @@ class PowerEvidence:
         if situation is None or not situation.synced:
             return ()
         is_member = inquiry.silence or inquiry.is_check
-        if target != context.execution.unmet_peer and not (is_member and situation.rights.may_fence):
+        if target != context.targets.unmet_peer and not (is_member and situation.rights.may_fence):
             return ()
         silent_nodes = {context.moment.name_of(silence.peer) for silence in self._silent_peers}
         heard_nodes = [name for name in situation.online if name not in silent_nodes]
@@ -277,7 +290,7 @@ class PowerEvidence:
             distrusted=refuted_devices(state),
             executor=node,
             wall_time=context.wall.local_time,
-            assumed_kind=context.execution.assumed_kind(target),
+            assumed_kind=context.targets.assumed_kind(target),
         )
         if choose_executor(state, heard_nodes, target, "off", levels, capabilities, 1, situation.dc or "") != node:
             return ()
@@ -303,7 +316,7 @@ class PowerEvidence:
             inquiry.due_at = now + POLL_NS
         else:
             inquiry.due_at = now + SLOW_POLL_NS
-        context.execution.off_reports.pop(inquiry.target, None)
+        context.targets.off_reports.pop(inquiry.target, None)
         if is_off:
             self._report_off(inquiry)
             context.execution.on_reported_off(
@@ -312,7 +325,7 @@ class PowerEvidence:
 
     def _record_answer(self, query: Query, event: ev.AgentExited, context: EvidenceContext) -> None:
         inquiry = query.inquiry
-        answers = context.execution.device_answers.get(query.device, inquiry.target, inquiry.boot_id)
+        answers = context.targets.device_answers.get(query.device, inquiry.target, inquiry.boot_id)
         now, rc = context.moment.now, None if event.timed_out else event.rc
         is_off = rc == STATUS_OFF and query.action == "status"
         if inquiry.is_check:
@@ -338,13 +351,13 @@ class PowerEvidence:
 
 def _is_believed(level: FenceLevel, inquiry: Inquiry, context: EvidenceContext) -> bool:
     """Return whether the level has a trusted device that has not reported the running node as off."""
-    registry = context.execution.device_answers
+    registry = context.targets.device_answers
     return any(not registry.get(device, inquiry.target, inquiry.boot_id).is_wrong for device in level.trusted_devices)
 
 
 def _is_check_due(device: FenceDevice, action: str, inquiry: Inquiry, context: EvidenceContext) -> bool:
     """Return whether to check the device. One whose only session another node may need passes once for each boot."""
-    answers = context.execution.device_answers.get(device, inquiry.target, inquiry.boot_id)
+    answers = context.targets.device_answers.get(device, inquiry.target, inquiry.boot_id)
     is_checked = bool(answers.checked_at) and answers.checked_action == action
     if is_checked and context.moment.now < answers.checked_at + RECHECK_NS:
         return False
@@ -378,14 +391,14 @@ def _is_shared(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) 
 def _release_at(device: FenceDevice, inquiry: Inquiry, context: EvidenceContext) -> int | None:
     """Return when the device must be free for the target to fence this node, or None if no query is in its way."""
     node, now = context.execution.node, context.moment.now
-    if inquiry.target == context.execution.unmet_peer or not _is_shared(device, inquiry, context):
+    if inquiry.target == context.targets.unmet_peer or not _is_shared(device, inquiry, context):
         return None
     if inquiry.silence:
         return inquiry.silence.timeout_at - DEVICE_RELEASE_NS
-    turns = context.execution.turns_against(inquiry.target, inquiry.boot_id) if inquiry.job else None
+    turns = context.targets.turns_against(inquiry.target, inquiry.boot_id) if inquiry.job else None
     if turns is None:
         return None
-    earliest = max(now, context.execution.token_ends_at.get(inquiry.target, 0))
+    earliest = max(now, context.targets.token_ends_at.get(inquiry.target, 0))
     return turns.rival_opens_at(node, earliest) - DEVICE_RELEASE_NS
 
 

@@ -22,29 +22,29 @@ from quorate.model.options import ClusterOptions
 
 from . import anchors, race
 from .due_requests import PendingFenceRequest
-from .execution import FenceExecution
 from .last_owners import SharedLoadTracker
 from .plan import FenceLevel
 from .race_delays import begin_turns, request_start
 from .race_times import RaceTimes, read_race_times
+from .targets import FenceTargets
 from .wall import WallTime
 
 
 class RequestDelays:
-    """Delays this node's requests, and gives the turns of a fence race to its `FenceExecution`."""
+    """Delays this node's requests, and records the turns of a fence race in `FenceTargets`."""
 
     def __init__(
         self,
         token_ms: int,
         load_tracker: SharedLoadTracker,
         carrier: CarrierView,
-        execution: FenceExecution,
+        targets: FenceTargets,
         wall: WallTime,
     ) -> None:
         self.token_ms = token_ms
         self._load_tracker = load_tracker
         self._carrier = carrier
-        self._execution = execution
+        self._targets = targets
         self._wall = wall
         self._last_contacts: anchors.LastContacts = {}
         self._view_changed_at = 0
@@ -84,8 +84,8 @@ class RequestDelays:
         if not _may_race(due_request, state):
             return due_request.delay_ms
         target, boot_id = due_request.target, due_request.boot_id
-        turns = self._execution.turns_against(target, boot_id) if attempt > 1 else None
-        self._execution.turns_by_target.pop(target, None)
+        turns = self._targets.turns_against(target, boot_id) if attempt > 1 else None
+        self._targets.turns_by_target.pop(target, None)
         tracker = self._load_tracker
         contact = self._last_contacts.get(race.node_id(state, target)) if tracker.has_met_rival else None
         if contact:
@@ -113,7 +113,7 @@ class RequestDelays:
             self._load_tracker.on_turns_begun(target, turns)
         elif partitions.is_target_unseen or (partitions.is_faulty and not turns.schedule.is_set_by_devices):
             earliest = max(now, last_failed_at + turns.skipped_ns())
-        self._execution.turns_by_target[target] = turns
+        self._targets.turns_by_target[target] = turns
         # A split has healed for a moment, and a command of the last race may still act.
         if tracker.may_peer_be_fencing:
             earliest = max(earliest, self._met_at + turns.schedule.command_ms(situation.node) * MILLISECOND)

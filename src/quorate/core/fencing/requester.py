@@ -46,13 +46,13 @@ from .due_requests import (
     find_open_fence,
     required_state_of,
 )
-from .execution import FenceExecution
 from .expiry import RequestExpiry
 from .jobs import CONTROLLER_CLIENT
 from .metadata import MetadataLoads
 from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
 from .race import busy_executors, stale_request_deadline
 from .request_delays import RequestDelays
+from .targets import FenceTargets
 from .wall import WallTime
 from .watchdog_fencing import relies_on_self_fencing, request_device_ids, self_fence_waits
 
@@ -66,7 +66,7 @@ class FenceRequester:
     def __init__(
         self,
         node: str,
-        execution: FenceExecution,
+        targets: FenceTargets,
         metadata_loads: MetadataLoads,
         delays: RequestDelays,
         expiry: RequestExpiry,
@@ -75,7 +75,7 @@ class FenceRequester:
         effects: fx.Effects,
     ) -> None:
         self.node = node
-        self._execution = execution
+        self._targets = targets
         self._metadata_loads = metadata_loads
         self._delays = delays
         self._expiry = expiry
@@ -183,7 +183,7 @@ class FenceRequester:
         """
         boot_id = state.boot_ids.get(target, "")
         count, last_failed_at = self._failures.get((target, boot_id, action == "on"), (0, 0))
-        turns = self._execution.turns_against(target, boot_id) if action != "on" else None
+        turns = self._targets.turns_against(target, boot_id) if action != "on" else None
         not_before = now
         if count:
             not_before = last_failed_at + (turns.backoff_ns(count, last_failed_at) if turns else backoff_ns(count))
@@ -528,7 +528,7 @@ class FenceRequester:
         del self._due_requests[due_request.required_state]
         self._request_count += 1
         turns = (
-            self._execution.turns_against(due_request.target, due_request.boot_id)
+            self._targets.turns_against(due_request.target, due_request.boot_id)
             if due_request.action != "on" and not due_request.by_operator
             else None
         )

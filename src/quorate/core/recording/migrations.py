@@ -53,8 +53,10 @@ REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "disk-writes": ("_overdue_key",),
     "engine-restarts": ("awaited_nodes", "names", "spared_nodes"),
     "engine-status": ("has_split_risk",),
+    "fence-delays": ("_execution",),
     "fence-execution": ("_effects",),
     "fence-job": ("looks", "probes_again_at"),
+    "fence-requester": ("_execution",),
     "fencer": ("_effects", "_faults", "_measurements", "_metadata_asked", "_metadata_requested", "_races"),
     "flight": ("adopted",),
     "habit": ("first",),
@@ -89,6 +91,13 @@ def _recount_slots(transition: Any, manager: Manager) -> object:
     return transition._slots
 
 
+def _move_leaving_votes(controller: Any, manager: Manager) -> object:
+    """Return the new part, with the attributes that the waits for absent nodes used to hold."""
+    former, moved = vars(controller._absent_node_waits), vars(controller._leaving_votes)
+    moved.update({name: former.pop(name) for name in list(moved) if name in former and name != "_effects"})
+    return controller._leaving_votes
+
+
 def _has_met_rival(tracker: Any, manager: Manager) -> bool:
     """Return whether a tracker that did not note it has recorded the loads of a view with another member."""
     return tracker.shared_loads is not None or (bool(tracker._snapshots) and len(tracker._members) > 1)
@@ -97,6 +106,7 @@ def _has_met_rival(tracker: Any, manager: Manager) -> bool:
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
 ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {
     "awaiting-metadata": {"_log": lambda waiting, manager: manager.executor._result_log.log_result},
+    "controller": {"_leaving_votes": _move_leaving_votes},
     "last-owners": {"has_met_rival": _has_met_rival},
     "manager": {"_marks_survivor": lambda owner, manager: False, "_skips_idle_parts": lambda owner, manager: False},
     "replication": {
@@ -227,10 +237,19 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
         "found_at": "services_found_at",
     },
     "fence-execution": {
-        "_facts": "_agent_capabilities", "_host_lists": "_known_hosts._host_lists", "_leaves_ns": "_leave_view_ns",
-        "_listless": "_known_hosts._without_host_list", "_lists": "_known_hosts._host_lists",
-        "_without_host_list": "_known_hosts._without_host_list", "results": "unapplied_results",
-        "turns": "turns_by_target",
+        "_agent_capabilities": "runner._agent_capabilities", "_engine": "runner._engine",
+        "_facts": "runner._agent_capabilities", "_host_lists": "runner._known_hosts._host_lists",
+        "_known_hosts": "runner._known_hosts", "_leave_view_ns": "runner._leave_view_ns",
+        "_leaves_ns": "runner._leave_view_ns", "_listless": "runner._known_hosts._without_host_list",
+        "_lists": "runner._known_hosts._host_lists", "_notice_ns": "runner._notice_ns",
+        "_resumption_notice_ns": "runner._resumption_notice_ns", "_situation": "runner.situation",
+        "_wall": "runner._wall", "_without_host_list": "runner._known_hosts._without_host_list",
+        "device_answers": "targets.device_answers", "device_ms_by_request": "pending_results.device_ms_by_request",
+        "jobs": "runner.jobs", "node": "runner.node", "observed_times": "runner.observed_times",
+        "off_reports": "targets.off_reports", "results": "pending_results.unapplied",
+        "token_ends_at": "targets.token_ends_at", "turns": "targets.turns_by_target",
+        "turns_by_target": "targets.turns_by_target", "unapplied_results": "pending_results.unapplied",
+        "unmet_peer": "targets.unmet_peer",
     },
     "fence-requests": {"_open": "_open_requests"},
     "fence-requester": {"_late_commands": "_stale_requests"},

@@ -5,6 +5,7 @@ The checkpoint may come from an untrusted source, or from an earlier release.
 
 from __future__ import annotations
 
+from functools import reduce
 from types import MethodType
 from typing import Any
 
@@ -49,8 +50,9 @@ def _add_missing_attributes(manager: Manager, objects: list[object]) -> None:
                 object.__setattr__(restored_part, name, _rewire(value, pairs, set()))
         # A recorded attribute named `part.name` has moved into that part (see `migrations.RENAMED_ATTRIBUTES`).
         for path in [name for name in vars(restored_part) if "." in name]:
-            part, _, name = path.partition(".")
-            object.__setattr__(vars(restored_part)[part], name, vars(restored_part).pop(path))
+            *parts, name = path.split(".")
+            owner = reduce(lambda outer, part: vars(outer)[part], parts, restored_part)
+            object.__setattr__(owner, name, vars(restored_part).pop(path))
     for owner, name, compute in missing_attributes:
         object.__setattr__(owner, name, compute(owner, manager))
 

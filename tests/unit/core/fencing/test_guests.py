@@ -25,7 +25,7 @@ def fence_lost_node(agent, kind, devices="", levels=(), **parameters):
     ensure_node_state(rig.state.cib, "n3")
     record_machine_kind(rig.state.cib, "n3", kind)
     for power in read_devices(rig.state.cib):
-        rig.fencer._execution.device_answers.get(power, "n3", rig.state.boot_ids["n3"]).was_on = True
+        rig.fencer._execution.targets.device_answers.get(power, "n3", rig.state.boot_ids["n3"]).was_on = True
     lost(rig)
     want(rig)
     rig.agent_exits(rc=0)

@@ -91,7 +91,7 @@ def rig_with_library_agent():
 def test_a_lost_node_gets_off_and_on_only_if_the_device_has_reported_its_boot_as_on(is_same_boot, actions):
     rig = rig_with_library_agent()
     (power,) = read_devices(rig.state.cib)
-    rig.fencer._execution.device_answers.get(power, "n3", rig.state.boot_ids["n3"]).was_on = True
+    rig.fencer._execution.targets.device_answers.get(power, "n3", rig.state.boot_ids["n3"]).was_on = True
     if not is_same_boot:
         rig.state.nodes["n3"].boot_id = "replaced"
     lost(rig)
