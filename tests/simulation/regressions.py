@@ -18,14 +18,10 @@ from quorate.core.addresses.address import VirtualAddress
 from quorate.core.addresses.evidence import ProbeEvidence
 from quorate.core.addresses.probing import Purpose
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.controller.absence import AbsentNodeWaits
-from quorate.core.fencing.requester import FenceRequester
 from quorate.core.lost_nodes import waits
 from quorate.core.lost_nodes.engine_restarts import EngineRestarts
-from quorate.core.lost_nodes.outlook import HoldReason
-from quorate.core.lost_nodes.partition_waits import PartitionWaits
+from quorate.core.lost_nodes.outlook import HOLD_RULES, Actor, HoldReason
 from quorate.core.manager import waiting_for
-from quorate.core.manager.arbitration_inputs import ArbitrationInputs
 from quorate.core.manager.waiting_for import WaitReporter
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging import forwarding
@@ -214,8 +210,7 @@ def _edit_shown_holds(edit: Callable[[Any], Any]) -> Mutant:
         return msgspec.structs.replace(outlook, holds=edit_holds(outlook.holds))
 
     def current_waits(original: Any, reporter: WaitReporter, now: int) -> Any:
-        last_hold = _wrap(WaitReporter, "_last_postponing_hold", lambda find, *args: (h := find(*args)) and edit(h))
-        with _wrap(waiting_for, "outlook_of", outlook_of), last_hold:
+        with _wrap(waiting_for, "outlook_of", outlook_of):
             return original(reporter, now)
 
     return _wrap(WaitReporter, "current_waits", current_waits)
@@ -240,22 +235,9 @@ def shift_shown_holds(shift_ns: int) -> Mutant:
 
 
 def ignore_hold(reason: str) -> Mutant:
-    """Let the acting code ignore the holds with this reason, which the status still shows."""
-
-    def stale_request_hold(original: Any, *args: object) -> Any:
-        hold = original(*args)
-        return None if hold is not None and hold.reason.value == reason else hold
-
-    def postponed_nodes(inputs: ArbitrationInputs, now: int) -> tuple[str, ...]:
-        return tuple(sorted({hold.node for hold in inputs.postponing_holds(now) if hold.reason.value != reason}))
-
-    if reason == "quorum-regained":
-        patch = mock.patch.object(PartitionWaits, "quorum_regained_hold", lambda *_: None)
-        return _patch_during(AbsentNodeWaits, "is_held", patch)
-    if reason in ("stale-request", "second-boot"):
-        patch = _wrap(FenceRequester, "stale_request_hold", stale_request_hold)
-        return _patch_during(FenceRequester, "submit_due", patch)
-    return mock.patch.object(ArbitrationInputs, "postponed_nodes", postponed_nodes)
+    """Change the table, so that no acting code obeys the holds with this reason. The status still shows them."""
+    rule = HOLD_RULES[HoldReason(reason)]
+    return mock.patch.dict(HOLD_RULES, {HoldReason(reason): msgspec.structs.replace(rule, actor=Actor.HOLDER)})
 
 
 def skip_wait(function_name: str) -> Mutant:

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.lost_nodes.outlook import Actor, held_until
 from quorate.core.lost_nodes.partition_waits import PartitionWaits
 from quorate.core.quorum.conditions import Presence, blocks_failover
 from quorate.core.replication.state import ReplicatedState
@@ -88,18 +89,14 @@ class AbsentNodeWaits:
             self._effects.set_timer(DEADTIME_TIMER, self._deadtime_timer_at)
 
     def is_held(
-        self, node: str, situation: ev.ClusterSituation, now: int, state: ReplicatedState, *, within_deadtime: bool
+        self, node: str, situation: ev.ClusterSituation, now: int, state: ReplicatedState, *, dc_deadtime_ms: int
     ) -> bool:
-        """Return whether it is too early to act against this absent node. `within_deadtime` is the result of
-        `is_within_deadtime`.
+        """Return whether it is too early to act against this absent node.
+
+        `dc_deadtime_ms` is 0 unless `is_within_deadtime`.
         """
-        presence = state.presence(node)
-        return (
-            not situation.rights.may_fence
-            or node in situation.postponed_nodes
-            or (within_deadtime and presence is Presence.UNSEEN)
-            or self.partition_waits.quorum_regained_hold(node, presence, now) is not None
-        )
+        holds = self.partition_waits.holds_on(node, state.presence(node), dc_deadtime_ms, now)
+        return not situation.rights.may_fence or bool(held_until(Actor.DC, node, holds, situation.postponed_nodes))
 
     def update_held_nodes(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Return the nodes that are held now, for the next scheduler input, and remember them."""
@@ -123,7 +120,7 @@ class AbsentNodeWaits:
         Actions that would only follow from that fencing are not started either.
         """
         lost_nodes = {name for name in situation.absent if state.presence(name) is Presence.LOST}
-        held_nodes = {name for name in lost_nodes if self.is_held(name, situation, now, state, within_deadtime=False)}
+        held_nodes = {name for name in lost_nodes if self.is_held(name, situation, now, state, dc_deadtime_ms=0)}
         held_nodes |= lost_nodes & {*situation.unproven_off_nodes} if situation.rights.may_fence else set()
         return frozenset(held_nodes - state.nodes_being_fenced)
 
@@ -150,7 +147,9 @@ class AbsentNodeWaits:
                 continue
             if name in situation.unproven_off_nodes:
                 continue  # it may still be running, so its resources cannot fail over
-            if self.is_held(name, situation, now, state, within_deadtime=within_deadtime):
+            if self.is_held(
+                name, situation, now, state, dc_deadtime_ms=options.dc_deadtime_ms if within_deadtime else 0
+            ):
                 self.awaits_presumed_off = True
                 continue
             node_boot = (name, record.boot_id)

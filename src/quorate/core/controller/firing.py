@@ -35,6 +35,7 @@ from quorate.model.cib.start_order import start_successors
 from quorate.model.cib.status import find_history
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind
+from quorate.model.options import ClusterOptions
 from quorate.model.values import parse_digits
 
 from . import requests
@@ -278,10 +279,10 @@ class ActionDispatcher:
         now: int,
         state: ReplicatedState,
         within_deadtime: bool,
-        escalation_ms: int,
+        options: ClusterOptions,
     ) -> None:
         """Start every action of the transition that may start now. `within_deadtime` says whether nodes never seen are
-        still waited for, and `escalation_ms` is `shutdown-escalation`.
+        still waited for.
         """
         held_resources = resources_behind_notifications(
             transition, state, situation.online, self.unapplied_request_keys
@@ -299,13 +300,13 @@ class ActionDispatcher:
                     transition.is_done_on(action.node or "")
                     and not _has_operations_in_flight(action.node or "", state)
                     and not self._leaving_votes.wait_for_joining_nodes(
-                        action.node or "", situation, now, state, escalation_ms
+                        action.node or "", situation, now, state, options.shutdown_escalation_ms
                     )
                 )
             if is_fencing(action):
                 target = action.node or ""
                 return may_self_fence(situation, target) or not self._absence.is_held(
-                    target, situation, now, state, within_deadtime=within_deadtime
+                    target, situation, now, state, dc_deadtime_ms=options.dc_deadtime_ms if within_deadtime else 0
                 )
             if action.kind is not ActionKind.RESOURCE or requests.is_delete(action):
                 return True

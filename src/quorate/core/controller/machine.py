@@ -147,11 +147,10 @@ class Controller(ManagerPart):
         partition_waits, presence = self._absent_node_waits.partition_waits, state.presence(node)
         holds = (
             *self._manager_grace.holds(now),
-            partition_waits.never_seen_hold(node, presence, self.options(state).dc_deadtime_ms, now),
-            partition_waits.quorum_regained_hold(node, presence, now),
+            *partition_waits.holds_on(node, presence, self.options(state).dc_deadtime_ms, now),
             *self._rejoin_wait.holds(now),
         )
-        return [hold for hold in holds if hold is not None and hold.node == node]
+        return [hold for hold in holds if hold.node == node]
 
     def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> list[fx.Effect]:
         now, state = moment.now, moment.state
@@ -400,7 +399,7 @@ class Controller(ManagerPart):
                     now,
                     state,
                     within_deadtime,
-                    self.options(state).shutdown_escalation_ms,
+                    self.options(state),
                 )
         # Abort only after starting the ready actions, so that fencing that is now allowed need not wait for a new
         # graph.
@@ -511,9 +510,7 @@ class Controller(ManagerPart):
             if is_graph_current and self._may_act(situation, state):
                 options = self.options(state)
                 within_deadtime = self._absent_node_waits.is_within_deadtime(situation, options, now, state)
-                self._dispatcher.start_ready_actions(
-                    transition, situation, now, state, within_deadtime, options.shutdown_escalation_ms
-                )
+                self._dispatcher.start_ready_actions(transition, situation, now, state, within_deadtime, options)
             transition.abort(INFINITY, self._runs.reason)
 
     def _set_recheck(self, graph: Graph, now: int, state: ReplicatedState) -> None:

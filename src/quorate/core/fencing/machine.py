@@ -154,8 +154,8 @@ class Fencer(ManagerPart):
             return 0
         return max(0, self._expiry.open_since.get(request.id, now) + request.delay_ms * MILLISECOND - now)
 
-    def stale_request_hold(self, target: str, now: int, state: ReplicatedState) -> Hold | None:
-        return self._requester.stale_request_hold(target, now, state)
+    def holds_on(self, target: str, now: int, state: ReplicatedState) -> list[Hold]:
+        return self._requester.holds_on(target, now, state)
 
     def race_times(self, state: ReplicatedState) -> RaceTimes:
         return self._delays.race_times(state)

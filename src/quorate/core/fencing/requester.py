@@ -21,7 +21,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.lost_nodes.outlook import Hold, HoldReason
+from quorate.core.lost_nodes.outlook import NEVER, Actor, Hold, HoldReason, held_until
 from quorate.core.lost_nodes.stale_requests import StaleRequests
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.refuted import distrusted_devices_for, result_reason
@@ -131,12 +131,13 @@ class FenceRequester:
             return None
         return due_request.cause, say("reasons.nobody")
 
-    def stale_request_hold(self, target: str, now: int, state: ReplicatedState) -> Hold | None:
+    def holds_on(self, target: str, now: int, state: ReplicatedState) -> list[Hold]:
         """Return the hold for an open request against an earlier boot of the target, or else for its second boot."""
         boot_id = state.boot_ids.get(target, "")
         if deadline := stale_request_deadline(target, boot_id, state, self._expiry.open_since, now):
-            return Hold(node=target, reason=HoldReason.STALE_REQUEST, ends_at=deadline)
-        return self._stale_requests.second_boot_hold(target, boot_id, now)
+            return [Hold(node=target, reason=HoldReason.STALE_REQUEST, ends_at=deadline)]
+        hold = self._stale_requests.second_boot_hold(target, boot_id, now)
+        return [] if hold is None else [hold]
 
     def is_in_progress(self, target: str, action: str, state: ReplicatedState) -> bool:
         """Return whether an operator's request will still lead to a result in the log, or to another attempt from this
@@ -422,21 +423,28 @@ class FenceRequester:
                 continue
             if not situation.rights.may_fence and not due_request.by_operator:
                 continue  # This is checked again when the situation changes.
-            if not due_request.by_operator and due_request.target in situation.postponed_nodes:
-                self._report_postponed(due_request)
-                continue  # This is checked again when the postponement ends.
-            is_cluster_fencing = not due_request.by_operator and due_request.action != "on"
-            if is_cluster_fencing and (hold := self.stale_request_hold(due_request.target, now, state)):
-                if hold.reason is HoldReason.SECOND_BOOT:
-                    self._stale_requests.attribute_loss(due_request.target, due_request.boot_id)
-                self._report_postponed(due_request)
-                retry_times.append(hold.ends_at)  # It is also checked again when the stale request ends.
+            if not due_request.by_operator and (until := self._obey_holds(due_request, now, state, situation)):
+                # It is also checked again when the situation changes, and when a stale request ends.
+                retry_times += [until] if until < NEVER else []
                 continue
             self._choose_executor_and_submit(due_request, now, state, situation)
             if required_state in self._due_requests:
                 retry_times.append(self._due_requests[required_state].not_before)
         if retry_times:
             self._effects.set_timer(DUE_TIMER, min(retry_times))
+
+    def _obey_holds(
+        self, due_request: PendingFenceRequest, now: int, state: ReplicatedState, situation: ev.ClusterSituation
+    ) -> int:
+        """Return until when the cluster's request is held, or 0 if it is not. No stale request delays an unfencing."""
+        target = due_request.target
+        holds = [] if due_request.action == "on" else self.holds_on(target, now, state)
+        until = held_until(Actor.REQUESTER, target, holds, situation.postponed_nodes)
+        if any(hold.reason is HoldReason.SECOND_BOOT and hold.ends_at == until for hold in holds):
+            self._stale_requests.attribute_loss(target, due_request.boot_id)
+        if until:
+            self._report_postponed(due_request)
+        return until
 
     def _report_postponed(self, due_request: PendingFenceRequest) -> None:
         if (due_request.target, due_request.boot_id) not in self._reported_postponements:

@@ -43,6 +43,13 @@ class PartitionWaits:
             self._fence_permitted_at, self.token_ms, have_all_returned=self._have_all_returned
         )
 
+    def holds_on(self, node: str, presence: Presence, dc_deadtime_ms: int, now: int) -> list[Hold]:
+        holds = (
+            self.never_seen_hold(node, presence, dc_deadtime_ms, now),
+            self.quorum_regained_hold(node, presence, now),
+        )
+        return [hold for hold in holds if hold is not None]
+
     def quorum_regained_hold(self, node: str, presence: Presence, now: int) -> Hold | None:
         if presence not in (Presence.LOST, Presence.UNSEEN) or now >= self.quorum_regained_until:
             return None

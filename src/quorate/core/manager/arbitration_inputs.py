@@ -30,7 +30,7 @@ from quorate.core.fencing.race import partition_weight
 from quorate.core.lost_nodes import waits
 from quorate.core.lost_nodes.engine_restarts import EngineRestarts, EngineRestartsView
 from quorate.core.lost_nodes.node import LostNode
-from quorate.core.lost_nodes.outlook import Hold
+from quorate.core.lost_nodes.outlook import Hold, postponed_nodes
 from quorate.core.lost_nodes.rest_of_token import RestOfToken, RestOfTokenView
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, blocks_failover, is_present, stop_evidence
@@ -447,7 +447,7 @@ class ArbitrationInputs(ManagerPart):
         Every member knows this list, not only the DC. So a member that is about to fence one of these nodes on the DC's
         behalf gives up too, unless it has already started the fence agent.
         """
-        return tuple(sorted({hold.node for hold in self.postponing_holds(now)}))
+        return postponed_nodes(self.postponing_holds(now))
 
     def _on_situation_changed(
         self, previous: ev.ClusterSituation, situation: ev.ClusterSituation, now: int

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import assert_never
-
 from quorate.core.lost_nodes.outlook import NEVER, Hold, HoldReason, Outlook
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib.holdings import possibly_active_resources
@@ -17,29 +15,10 @@ from .signs_of_life import SignOfLife
 
 def hold_wait(hold: Hold, state: ReplicatedState, sign: SignOfLife | None, now: int) -> ClusterWait:
     """Describe a hold. `sign` is a sign that the node is alive, if there is one."""
-    node, seconds = hold.node, seconds_until(hold.ends_at, now)
-    match hold.reason:
-        case HoldReason.FAILOVER_DELAY:
-            return _failover_delay_wait(hold, state, sign, now)
-        case HoldReason.ENGINE_RESTART:
-            code, message = "engine", say("manager.engine-expected", node=node, seconds=seconds)
-        case HoldReason.REST_OF_TOKEN:
-            code, message = "engine", say("manager.rest-of-token", node=node, seconds=seconds)
-        case HoldReason.QUORUM_REGAINED:
-            code, message = "hold", say("manager.quorum-regained", node=node, seconds=seconds)
-        case HoldReason.MANAGER_GRACE:
-            code, message = "hold", say("manager.manager-grace", node=node, seconds=seconds)
-        case HoldReason.NEVER_SEEN:
-            code, message = "hold", say("manager.never-seen", node=node, seconds=seconds)
-        case HoldReason.REJOIN:
-            code, message = "hold", say("manager.rejoin", node=node, seconds=seconds)
-        case HoldReason.STALE_REQUEST:
-            code, message = "hold", say("manager.stale-request", node=node, seconds=seconds)
-        case HoldReason.SECOND_BOOT:
-            code, message = "hold", say("manager.second-boot", node=node, seconds=seconds)
-        case _:
-            assert_never(hold.reason)
-    return ClusterWait(code=code, localized_message=message, node=node)
+    if hold.reason is HoldReason.FAILOVER_DELAY:
+        return _failover_delay_wait(hold, state, sign, now)
+    message = say(hold.rule.message_code, node=hold.node, seconds=seconds_until(hold.ends_at, now))
+    return ClusterWait(code=hold.rule.wait_code, localized_message=message, node=hold.node)
 
 
 def holds_for_client(outlook: Outlook, now: int) -> tuple[FencingHold, ...]:
@@ -61,7 +40,7 @@ def _failover_delay_wait(hold: Hold, state: ReplicatedState, sign: SignOfLife | 
     node = hold.node
     if sign is not None:
         message = say("manager.alive-postponed", node=node, sign=sign.description, remedy=sign.remedy)
-        return ClusterWait(code="takeover", localized_message=message, node=node)
+        return ClusterWait(code=hold.rule.wait_code, localized_message=message, node=node)
     command = f"quorate takeover now {node}"
     if state.record(node).failover_decision == "no":
         message = say("manager.takeover-refused", node=node, command=command)
@@ -70,5 +49,5 @@ def _failover_delay_wait(hold: Hold, state: ReplicatedState, sign: SignOfLife | 
         services = say("manager.lost-with", names=names) if names else ""
         message = say("manager.takeover-asked", node=node, held=services, command=command)
     else:
-        message = say("manager.takeover-soon", node=node, seconds=seconds_until(hold.ends_at, now), command=command)
-    return ClusterWait(code="takeover", localized_message=message, command=command, node=node)
+        message = say(hold.rule.message_code, node=node, seconds=seconds_until(hold.ends_at, now), command=command)
+    return ClusterWait(code=hold.rule.wait_code, localized_message=message, command=command, node=node)

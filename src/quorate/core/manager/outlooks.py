@@ -20,10 +20,10 @@ def outlook_of(
     holds = (
         *arbitration_inputs.postponing_holds(now),
         *controller.holds_on(node, now, cluster.state),
-        controller.fencer.stale_request_hold(node, now, cluster.state) if cluster.options.stonith_enabled else None,
+        *(controller.fencer.holds_on(node, now, cluster.state) if cluster.options.stonith_enabled else ()),
     )
     return Outlook(
-        holds=tuple(hold for hold in holds if hold is not None and hold.node == node),
+        holds=tuple(hold for hold in holds if hold.node == node),
         proofs=tuple(_find_proofs(node, cluster, controller.fencer)),
     )
 

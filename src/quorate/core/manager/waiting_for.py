@@ -25,7 +25,7 @@ from quorate.core import events as ev
 from quorate.core.controller import scheduler_runs
 from quorate.core.controller.interface import ControllerView
 from quorate.core.effects import ManagerOutput
-from quorate.core.lost_nodes.outlook import NEVER, Hold, HoldReason, Outlook, ProofKind
+from quorate.core.lost_nodes.outlook import NEVER, Actor, Hold, HoldReason, Outlook, ProofKind
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.quorum.file_comparison import describe_conflict
@@ -69,7 +69,6 @@ REPORT_AFTER_NS = 10 * SECOND  # how long a wait lasts before it is logged and a
 MAX_DIFFERENCES_SHOWN = 4  # the most differences between two settings files that a message lists
 # The waits for a lost node that end by themselves or need its promise. `lost_node_wait` words the others.
 _SELF_FENCING_WAIT_CODES = ("engine", "lapse", "unproven")
-_EXPECTED_NODE_REASONS = (HoldReason.MANAGER_GRACE, HoldReason.NEVER_SEEN, HoldReason.REJOIN)
 # `IN_GRACE_PERIOD`: the node is up, but its manager is gone and within its grace period
 _PRESENT_STATES = (Presence.ONLINE, Presence.JOINING, Presence.IN_GRACE_PERIOD)
 
@@ -165,7 +164,7 @@ class WaitReporter(ManagerPart):
                 continue
             outlook = self._outlook(name, now)
             for hold in outlook.holds:
-                if hold.reason in _EXPECTED_NODE_REASONS and outlook.act_at < NEVER:
+                if hold.rule.is_node_expected and outlook.act_at < NEVER:
                     last_hold = msgspec.structs.replace(hold, ends_at=outlook.act_at)
                     yield hold_wait(last_hold, state, None, now).localized_message
 
@@ -526,7 +525,7 @@ class WaitReporter(ManagerPart):
             # A node that is expected back needs no decision. Nor would one start anything without the votes.
             if restarts or is_outvoted:
                 yield from (hold_wait(hold, state, sign, now) for hold in restarts)
-            elif (hold := self._last_postponing_hold(name, now)) is not None:
+            elif (hold := outlook.obeyed_by(Actor.EVERY_MEMBER).last_hold) is not None:
                 # Harmless services fail over when this hold ends. All others wait for the last one.
                 ends_at = hold.ends_at if needs.exempt_ids else outlook.act_at
                 yield hold_wait(msgspec.structs.replace(hold, ends_at=ends_at), state, sign, now)
@@ -552,8 +551,7 @@ class WaitReporter(ManagerPart):
         return outlook_of(name, self._cluster, self._arbitration_inputs, self._controller, now)
 
     def _last_postponing_hold(self, name: str, now: int) -> Hold | None:
-        holds = tuple(hold for hold in self._arbitration_inputs.postponing_holds(now) if hold.node == name)
-        return Outlook(holds=holds, proofs=()).last_hold
+        return self._outlook(name, now).obeyed_by(Actor.EVERY_MEMBER).last_hold
 
     def _add_holds(self, wait: ClusterWait, now: int) -> ClusterWait:
         """Return a wait with the holds on its node.

@@ -108,8 +108,7 @@ def boots(rig: ControllerRig) -> None:
 
 
 def hold_left(rig: ControllerRig) -> tuple[HoldReason, int]:
-    hold = rig.controller.fencer.stale_request_hold("n3", rig.now, rig.state)
-    assert hold is not None
+    (hold,) = rig.controller.fencer.holds_on("n3", rig.now, rig.state)
     return hold.reason, (hold.ends_at - rig.now) // SECOND
 
 

@@ -15,8 +15,6 @@ SENTENCES: Mapping[str, str] = {
     "by-parameters": "{device} 设置了 {names:listed}",
     "by-kdump": "{devices:several} 会等待崩溃转储 {wait_ms:seconds}",
     "by-token": "令牌超时使其增加 {added_ms:seconds}",
-    "by-link": "{node} 报告了链路故障，因此跳过一轮",
-    "by-health": "{node} 的健康属性为红色，因此跳过一轮",
     "measure": (
         "请测试每个设备的用时（`stonith_admin --reboot NODE`），"
         "并将 priority-fencing-delay 设为最长用时的 {factor} 倍再加 {margin_ms:seconds}。"
@@ -27,7 +25,5 @@ SENTENCES: Mapping[str, str] = {
     "needed": "设备的实际用时太长，大幅缩短 priority-fencing-delay 并不安全",
     "shorten-kdump": "请缩短 fence_kdump 的 timeout，但要给捕获内核留出启动时间，否则转储会丢失",
     "shorten-token": "如果节点和网络从不停顿这么久，请缩短令牌超时",
-    "repair-link": "请修复该链路",
-    "repair-node": "请修复 {node} 的健康代理报告的问题",
     "third-vote": "有了第三票（例如仲裁器），节点就不需要隔离延迟",
 }

@@ -16,8 +16,6 @@ SENTENCES: Mapping[str, str] = {
     "by-parameters": "{device} has {names:listed}",
     "by-kdump": "{devices:several} {devices:waits|wait} {wait_ms:seconds} for a crash dump",
     "by-token": "the token timeout adds {added_ms:seconds}",
-    "by-link": "{node} has reported a link fault, so it skips a turn",
-    "by-health": "{node} has a red health attribute, so it skips a turn",
     # The remedies.
     "measure": (
         "Test how long each device needs (`stonith_admin --reboot NODE`), and set priority-fencing-delay to {factor} "
@@ -28,7 +26,5 @@ SENTENCES: Mapping[str, str] = {
     "needed": "The devices have needed too long for a much shorter priority-fencing-delay to be safe",
     "shorten-kdump": "Lower the timeout of fence_kdump, but leave the crash kernel time to boot, or its dump is lost",
     "shorten-token": "Lower the token timeout if the nodes and their network never pause for that long",
-    "repair-link": "Repair the link",
-    "repair-node": "Repair what the health agent of {node} reports",
     "third-vote": "With a third vote, such as an arbiter's, the nodes need no fencing delay",
 }
