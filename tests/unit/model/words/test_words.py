@@ -83,6 +83,7 @@ PARTS = {
     "manager": (
         "core/manager",
         "core/controller",
+        "core/lost_nodes/outlook.py",
         "model/state/disk_problems.py",
         "model/state/link_faults.py",
         "model/state/optional_parts.py",
