@@ -1,4 +1,4 @@
-"""Takes six nodes of two releases through the faults of `make bench-scale ONLY=steps`.
+"""Takes six nodes of two releases through the faults of `make bench ONLY=scale PART=steps`.
 
 From five nodes on, this release batches its requests and aligns its heartbeats, which the last one does not.
 """

@@ -16,7 +16,7 @@ from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster, retrying, start_cluster
 from .mixed_versions_helpers import NEW_START, OLD_START, unpack_release
 from .mixed_versions_helpers import START as BOOT
 
-pytestmark = [pytest.mark.namespaces, pytest.mark.soak]  # `make soak-links`
+pytestmark = [pytest.mark.namespaces, pytest.mark.soak]  # `make soak ONLY=files PART=links`
 
 NODES = ("n1", "n2", "n3")
 CONFIG = "/etc/quorate/quorate.toml"

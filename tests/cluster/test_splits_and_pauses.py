@@ -1,7 +1,7 @@
 """Play seeded splits and pauses on live pairs with the shipped timers, `fence_ipmilan` and emulated BMCs.
 
 The service must never have two owners, at most one node may be powered off, and the service must return without help.
-`make soak-splits` runs 50 seeds. A seed repeats its schedule, but not the timing of the processes.
+`make soak ONLY=splits PART=pauses` runs 50 seeds. A seed repeats its schedule, but not the timing of the processes.
 """
 
 import contextlib

@@ -1,6 +1,6 @@
 """Inject exceptions into the store of a live node.
 
-`make soak-claims` runs this test. The quick ones are in tests/unit/store/core/test_disabled.py.
+`make soak ONLY=files PART='store*'` runs this test. The quick ones are in tests/unit/store/core/test_disabled.py.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 survivor.
 
 The rounds alternate between pulling every cable and silencing both switches while the NICs keep their carrier. `make
-soak-pair` runs 100 rounds.
+soak ONLY=splits PART=cuts` runs 100 rounds.
 """
 
 from __future__ import annotations

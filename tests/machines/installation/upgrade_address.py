@@ -1,7 +1,4 @@
-"""The cases of `make soak-upgrade` for the pair of docs/recipes/keepalived.md, which has a harmless virtual IP.
-
-Releases up to 0.3.0 give that address a kernel lifetime and renew it. This build holds it permanently.
-"""
+"""The cases of `make soak ONLY=upgrade` for the pair of docs/recipes/keepalived.md, which has a harmless virtual IP."""
 
 from __future__ import annotations
 
@@ -13,15 +10,23 @@ from tests.machines.storage.stack import until
 from . import packages
 from .client import Client
 from .pair import ADDRESS
-from .upgrade_case import FIRST, INSTALL, RELEASES, SECOND, WAIT_SECONDS, UpgradeCase
+from .upgrade_case import (
+    CUT_HEARTBEATS,
+    DOWNGRADE,
+    FIRST,
+    INSTALL,
+    RELEASES,
+    RESTORE_HEARTBEATS,
+    SECOND,
+    WAIT_SECONDS,
+    UpgradeCase,
+)
 
 _INIT = f"quorate init --cluster web --node c1=10.77.0.1 --node c2=10.77.0.2 --virtual-ip {ADDRESS}/24 --start"
-_DOWNGRADE = "apt-get install --yes --allow-downgrades ./quorate_*.deb"
 _EVENTS = "/run/address-events"
 _MONITOR = f"systemd-run --property StandardOutput=append:{_EVENTS} ip -4 -oneline monitor address"
 _ROUTE = f"10.79.0.0/24 dev adm src {ADDRESS}"
-_BEYOND_LIFETIME_SECONDS = 5  # An old release's address is gone after this time if nobody renews it.
-_CUT = "nft 'table ip cut { chain in { type filter hook input priority 0; udp dport 5405 drop; }; }'"
+_SETTLE_SECONDS = 5  # A wrong move of the address would have happened by then.
 
 
 class _AddressCase(UpgradeCase):
@@ -52,7 +57,7 @@ class _AddressCase(UpgradeCase):
 
     def _downgrade(self, node: str) -> None:
         self._pair.copy(node, packages.FIRST)
-        self._install(node, _DOWNGRADE)
+        self._install(node, DOWNGRADE)
         self._run(node, "quorate status", f"+g{self._commit[:7]}")
 
     def _install(self, node: str, command: str) -> None:
@@ -64,7 +69,7 @@ class _AddressCase(UpgradeCase):
 
     def _expect_unmoved(self, holder: str, step: str) -> None:
         """Check that the holder's kernel has never removed the address, and that the other has never added it."""
-        time.sleep(_BEYOND_LIFETIME_SECONDS)
+        time.sleep(_SETTLE_SECONDS)
         events = {node: self._pair.type(node, f"cat {_EVENTS}") for node in CONTROLLERS}
         if "Deleted" in events[holder] or not self._pair.has_address(holder):
             raise Trouble(f"{step}: {holder} has lost the address")
@@ -91,8 +96,6 @@ class AddressUpgrade(_AddressCase):
                 for node in reversed(nodes):
                     self._downgrade(node)
                     self._expect_unmoved(holder, f"{node} has gone back")
-                # Without the lifetime, the old release would not fail over in a hang.
-                self._check(holder, f"ip address show to {ADDRESS}", "dynamic")
             answers = client.answers()
         finally:
             gap = client.end()
@@ -123,7 +126,7 @@ class MixedPairFaults(_AddressCase):
         self._pair.say(f"{new_node} is upgraded")
         for holder in (old_node, new_node):
             self._cut_heartbeats(holder)
-            self._hang(holder, fails_over=holder == old_node)
+            self._hang(holder)
             self._cut_power(holder)
         self._finish_checks()
         return "a heartbeat cut keeps one holder, and the address is served after each hang and power cut"
@@ -131,7 +134,7 @@ class MixedPairFaults(_AddressCase):
     def _move_to(self, node: str) -> None:
         if self._await_one_holder() != node:
             self._run(node, f"crm --wait resource move vip {node} && crm --wait resource clear vip")
-        time.sleep(_BEYOND_LIFETIME_SECONDS)  # The standby tests its probe meanwhile.
+        time.sleep(_SETTLE_SECONDS)  # The standby tests its probe meanwhile.
         if self._await_one_holder() != node:
             raise Trouble(f"the address is not on {node}")
         self._forget_events()
@@ -150,21 +153,19 @@ class MixedPairFaults(_AddressCase):
 
     def _cut_heartbeats(self, holder: str) -> None:
         self._move_to(holder)
-        self._pair.run_on(CONTROLLERS, _CUT)
+        self._pair.run_on(CONTROLLERS, CUT_HEARTBEATS)
         self._await_loss(holder)
         self._expect_unmoved(holder, "the heartbeats are cut")
-        self._pair.run_on(CONTROLLERS, "nft delete table ip cut")
+        self._pair.run_on(CONTROLLERS, RESTORE_HEARTBEATS)
         self._await_one_holder()
         self._expect_unmoved(holder, "the heartbeats are back")
 
-    def _hang(self, holder: str, *, fails_over: bool) -> None:
-        """Stop the holder's cluster software. An old standby waits for as long as a new holder's kernel answers."""
+    def _hang(self, holder: str) -> None:
+        """Stop the holder's cluster software."""
         self._move_to(holder)
         self._run(holder, "systemctl kill --signal STOP quorate")
         self._await_loss(holder)
-        if not fails_over:
-            self._expect_unmoved(holder, f"{holder} hangs")
-        self._await_answer(other_than(holder) if fails_over else holder)
+        self._await_answer(other_than(holder))
         self._run(holder, "systemctl kill --signal CONT quorate")
         self._pair.say(f"after the hang of {holder}, only {self._await_one_holder()} has the address")
 

@@ -1,4 +1,4 @@
-"""What all cases of `make soak-upgrade` share: the releases, and commands that are logged and checked."""
+"""What all cases of `make soak ONLY=upgrade` share: the releases, and commands that are logged and checked."""
 
 from __future__ import annotations
 
@@ -6,15 +6,22 @@ import shlex
 import time
 from abc import ABC, abstractmethod
 
+from quorate.model.rule_versions import OLDEST_RELEASE
 from tests.machines.storage.machines import CONTROLLERS, TOP, Trouble
+from tests.releases import LAST_RELEASE, REFUSED_RELEASE, REFUSED_VERSION
 
 from .pair import Pair
 
-RELEASES = {"f90bde2e": "0.1.0", "cea87e147": "0.2.0", "25be449b0": "0.3.0", "c1dfdbae3": "0.4.0"}
+OLDER_RELEASES = {"f90bde2e": "0.1.0", "cea87e147": "0.2.0", "25be449b0": "0.3.0", REFUSED_RELEASE: REFUSED_VERSION}
+RELEASES = {**OLDER_RELEASES, LAST_RELEASE: OLDEST_RELEASE}
+LAST_PACKAGE = "last"  # the directory with the package of the last release, beside those of `packages`
 FIRST, SECOND = CONTROLLERS
 LOGS = TOP / "build/upgrade"
 WAIT_SECONDS = 120
 INSTALL = "apt-get install ./quorate_*.deb"
+DOWNGRADE = "apt-get install --yes --allow-downgrades ./quorate_*.deb"
+CUT_HEARTBEATS = "nft 'table ip cut { chain in { type filter hook input priority 0; udp dport 5405 drop; }; }'"
+RESTORE_HEARTBEATS = "nft delete table ip cut"
 # A released updater restarts while the package is half unpacked, and may crash once. Its errors count from the end of
 # the installation, and it must then run the same copy of the build as the node.
 _JOURNAL = (

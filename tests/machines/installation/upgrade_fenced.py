@@ -1,4 +1,4 @@
-"""The cases of `make soak-upgrade` for clusters with fencing.
+"""The cases of `make soak ONLY=upgrade` for clusters with fencing.
 
 A cluster first stores something of every kind. No service may restart, and everything stored must open: after the
 upgrade, and again after a stop of the whole cluster.
@@ -7,18 +7,29 @@ upgrade, and again after a stop of the whole cluster.
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import ClassVar
 
-from tests.machines.storage.machines import CONTROLLERS, Trouble
+from bench.turns import STEADY_S
+from tests.machines.storage.machines import CONTROLLERS, Trouble, other_than
 from tests.machines.storage.stack import until
+from tests.releases import LAST_RELEASE
 
 from . import packages, remote
 from .client import Client
 from .containers import NUMBERS
 from .pair import ADDRESS
 from .remote import REMOTE
-from .upgrade_case import FIRST, INSTALL, RELEASES, SECOND, WAIT_SECONDS, UpgradeCase
+from .upgrade_case import (
+    CUT_HEARTBEATS,
+    FIRST,
+    INSTALL,
+    RELEASES,
+    RESTORE_HEARTBEATS,
+    SECOND,
+    WAIT_SECONDS,
+    UpgradeCase,
+)
 
 THIRD = "c3"
 _SECRET = "stored-secret"
@@ -52,7 +63,7 @@ primitive address ocf:heartbeat:IPaddr2 params ip={ADDRESS} cidr_netmask=24 op m
 primitive service ocf:test:logged op monitor interval=5s meta target-role=Stopped
 group served address service
 location home served 100: c1
-location stray-ban fence-c2 rule -inf: #uname eq c1
+location past-ban fence-c2 -inf: c2
 alert duty /usr/local/bin/deliver to somebody
 END
 cibsecret set service fake {_SECRET}
@@ -135,6 +146,7 @@ class FencedUpgrade(UpgradeCase):
     def run(self) -> str:
         self._install_release()
         recorded_at = self._run(FIRST, "sleep 1; date '+%F %T'; sleep 1").strip()
+        self._run(FIRST, "crm --wait configure delete past-ban")
         clients = [Client(self._pair.machines.name, address) for address in self.addresses_by_owner.values()]
         try:
             self._upgrade_machines()
@@ -175,15 +187,15 @@ class FencedUpgrade(UpgradeCase):
 
     def _upgrade_node(self, node: str) -> None:
         self._pair.copy(node, packages.NEXT)
-        self._run(node, INSTALL, f"(before: {RELEASES[self._commit]}")
+        self._run(node, INSTALL, f"(before: {RELEASES[LAST_RELEASE]}+g{LAST_RELEASE[:7]}")
         self._pair.say(f"{node} is upgraded")
 
     def _use_cluster(self) -> None:
         for node in CONTROLLERS:
             self._use_node(node)
 
-    def _use_node(self, node: str, commands: Sequence[str] = _DAILY_COMMANDS) -> None:
-        for command in (*commands, "crm --wait resource stop late && crm --wait configure delete late"):
+    def _use_node(self, node: str) -> None:
+        for command in (*_DAILY_COMMANDS, "crm --wait resource stop late && crm --wait configure delete late"):
             self._check(node, command)
 
     def _store_alert(self) -> None:
@@ -207,35 +219,11 @@ class FencedUpgrade(UpgradeCase):
         for node in self.members:
             for command, expected in _STORED.values():
                 self._check(node, command, expected)
-            self._check(node, f"quorate history show '{recorded_at}' --xml", "stray-ban")
-        self._check(FIRST, f"quorate replay --at '{recorded_at}' --command 'cibadmin --query'", "stray-ban")
+            self._check(node, f"quorate history show '{recorded_at}' --xml", "past-ban")
+        self._check(FIRST, f"quorate replay --at '{recorded_at}' --command 'cibadmin --query'", "past-ban")
 
     def _wait_for(self, node: str, command: str, text: str) -> None:
         until(f"`{command}` prints {text!r} on {node}", lambda: self._pair.says(node, command, text), WAIT_SECONDS)
-
-
-class RefusedUpgrade(FencedUpgrade):
-    """A pair of a release before 0.3.0, whose configuration violates a precondition of the upgrade.
-
-    The first package's reload is refused, and the old processes must work on with the new files.
-    """
-
-    def _upgrade_machines(self) -> None:
-        self._pair.copy(FIRST, packages.NEXT)
-        output = self._run(FIRST, INSTALL, "Nothing has changed")
-        if "[device-bans]" not in output:
-            raise Trouble(f"the reload was refused for another reason: {output}")
-        self._check(FIRST, "! systemctl reload quorate && systemctl is-active quorate")
-        self._pair.say("the reload is refused, and the old processes run with the new files")
-        for command in _DAILY_COMMANDS:
-            self._check(FIRST, command)
-        self._check(SECOND, "quorate doctor || [ $? -le 2 ]")
-        self._run(FIRST, "crm --wait configure delete stray-ban")
-        self._store_alert()
-        self._run(FIRST, "quorate reload --timeout 90", f"(before: {RELEASES[self._commit]}")
-        self._pair.say(f"{FIRST} is upgraded")
-        self._upgrade_node(SECOND)
-        self._deliver_alert()
 
 
 class StoreUpgrade(FencedUpgrade):
@@ -244,10 +232,7 @@ class StoreUpgrade(FencedUpgrade):
     The first node works for a while between the unpacking and the reload, with the old processes and the new files.
     """
 
-    commands_before_reload: Sequence[str] = _DAILY_COMMANDS
-
     def _upgrade_machines(self) -> None:
-        self._run(FIRST, "crm --wait configure delete stray-ban")
         self._store_alert()
         self._run(FIRST, "systemd-run --unit long quorate claim long -- sleep infinity")
         self._wait_for(SECOND, "quorate claim long --show", FIRST)
@@ -256,7 +241,7 @@ class StoreUpgrade(FencedUpgrade):
         self._pair.copy(FIRST, packages.NEXT)
         self._run(FIRST, "dpkg --unpack quorate_*.deb")
         self._pair.say(f"the old processes of {FIRST} run with the new files")
-        self._use_node(FIRST, self.commands_before_reload)
+        self._use_node(FIRST)
         self._run(FIRST, "dpkg --configure quorate", f"(before: {RELEASES[self._commit]}")
         self._pair.say(f"{FIRST} is upgraded")
         self._use_node(SECOND)
@@ -278,14 +263,65 @@ class StoreUpgrade(FencedUpgrade):
 class UncopiedUpgrade(StoreUpgrade):
     """Does the same with nodes that could not copy their build when they started, as on a full disk."""
 
-    # To answer this one, the old manager imports new files, which do not fit. docs/operate/upgrade.md states that limit.
-    commands_before_reload = tuple(command for command in _DAILY_COMMANDS if command != "quorate settings diff")
     start_script = f"""
 touch {_COPIES}
 systemctl enable --now quorate
 until journalctl -u quorate | grep -q 'cannot be copied'; do sleep 1; done
 rm {_COPIES}
 """
+
+
+class MixedPairSplits(FencedUpgrade):
+    """A pair with one upgraded node is split four times: with either release as the DC, and with either serving."""
+
+    def run(self) -> str:
+        self._install_release()
+        self._run(FIRST, "crm --wait configure delete past-ban home")
+        self._upgrade_machines()
+        for serving_node in CONTROLLERS:
+            for dc in (other_than(serving_node), serving_node):  # The survivor of a split is the next DC.
+                self._arrange(serving_node, dc)
+                self._split(serving_node)
+                self._pair.say(f"{serving_node} has survived a split and served on, with {dc} as the DC")
+        self._check(FIRST, "quorate doctor --json || true", "versions-differ")
+        self._check(SECOND, "quorate --version", f"+g{self._commit[:7]}")
+        self._finish_checks()
+        return "in each of four splits, only the standby was fenced, and the client lost no request"
+
+    def _upgrade_machines(self) -> None:
+        self._upgrade_node(FIRST)
+
+    def _arrange(self, serving_node: str, dc: str) -> None:
+        if dc not in self._run(dc, "crmadmin --dc_lookup"):
+            self._run(other_than(dc), "systemctl restart quorate")
+            until("both nodes are online", self._pair.are_online, WAIT_SECONDS)
+        self._run(dc, "crm_resource --wait")
+        if not self._pair.has_address(serving_node):
+            self._run(
+                dc,
+                f"crm configure rsc_defaults resource-stickiness=100; crm --wait resource move served {serving_node}",
+            )
+            self._run(dc, "crm --wait resource clear served")
+        self._run(dc, f"sleep {STEADY_S}; crmadmin --dc_lookup", dc)
+
+    def _split(self, serving_node: str) -> None:
+        pair, standby = self._pair, other_than(serving_node)
+        history = "cat /proc/sys/kernel/random/boot_id /var/log/actions"
+        before = {node: self._run(node, history) for node in CONTROLLERS}
+        client = Client(pair.machines.name, ADDRESS)
+        try:
+            pair.run_on(CONTROLLERS, CUT_HEARTBEATS)
+            self._wait_for(serving_node, "crm_mon -1", f"OFFLINE: [ {standby} ]")
+            self._run(serving_node, RESTORE_HEARTBEATS)
+            until("both nodes are online", pair.are_online, WAIT_SECONDS)
+            self._run(serving_node, "crm_resource --wait")
+        finally:
+            gap = client.end()
+        changed_nodes = [node for node in CONTROLLERS if self._run(node, history) != before[node]]
+        if changed_nodes != [standby] or gap.unanswered or gap.doubled:
+            raise Trouble(
+                f"only {standby} should have rebooted, but {changed_nodes} have changed; the client saw {gap}"
+            )
 
 
 class RemoteNodeUpgrade(FencedUpgrade):
@@ -308,7 +344,6 @@ class RemoteNodeUpgrade(FencedUpgrade):
         self._pair.say("the remote node serves, and an incident is stored")
 
     def _upgrade_machines(self) -> None:
-        self._run(FIRST, "crm --wait configure delete stray-ban")
         self._store_alert()
         for node in (FIRST, THIRD, SECOND):
             self._upgrade_node(node)
