@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.lab.stacks.quorate import BIN
+from tests.releases import LAST_RELEASE
 
 from .daily_cluster import SETTINGS
 
@@ -47,7 +48,7 @@ def unpack_release(commit: str, directory: Path) -> None:
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {commit}: git fetch --unshallow")
     subprocess.run(["tar", "-x", "-C", str(directory)], input=archive.stdout, check=True)
-    if not hasattr(os, "pidfd_open"):
+    if commit != LAST_RELEASE and not hasattr(os, "pidfd_open"):
         with (directory / "src/quorate/__init__.py").open("a") as package:
             package.write(_MISSING_CALLS)
 

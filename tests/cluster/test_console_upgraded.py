@@ -1,4 +1,4 @@
-"""Reload a node from an earlier release to this one and back. The console's tokens must stay valid."""
+"""Reload a node from the last release to this one and back. The console's tokens and sessions must stay valid."""
 
 from __future__ import annotations
 
@@ -8,19 +8,19 @@ import pytest
 
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
+from tests.releases import LAST_RELEASE
 from tests.waiting import until
 
 from .live import LiveLab, plan_cluster, retrying, start_cluster
 from .mixed_versions_helpers import install_old_release
 
 pytestmark = pytest.mark.namespaces
-OLD = "8512d10f"
 CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN}/quorate"
 SETTINGS = "/etc/quorate/quorate.toml"
 
 
 class Node:
-    """A single live node. `old` is the Python interpreter of an installation of the earlier release."""
+    """A single live node. `old` is the Python interpreter of an installation of the last release."""
 
     def __init__(self, lab: LiveLab, stack: QuorateStack, old: str) -> None:
         self.lab, self.stack, self.old = lab, stack, old
@@ -40,7 +40,7 @@ class Node:
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Node:
     directory = tmp_path_factory.mktemp("old")
-    old, stack = install_old_release(directory, OLD), QuorateStack()
+    old, stack = install_old_release(directory, LAST_RELEASE), QuorateStack()
     plan = plan_cluster(stack, ("n1",))
     boot = ((old, "-Pm", "quorate.cli.main", "run", "--config", SETTINGS),)
     lab = start_cluster(dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(directory))))
@@ -50,7 +50,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Node:
     return node
 
 
-def test_tokens_survive_an_upgrade_and_sessions_do_not(node: Node) -> None:
+def test_tokens_and_sessions_survive_an_upgrade(node: Node) -> None:
     old = (node.old, "-Pm", "quorate.cli.main")
     token = ("-H", "Authorization: Bearer " + node.ok(*old, "token", "create", "watch", "--user", "root"))
     address = f"{CONSOLE}/api/v1/status"
@@ -66,6 +66,5 @@ def test_tokens_survive_an_upgrade_and_sessions_do_not(node: Node) -> None:
         assert "runs version" in node.ok(*command, "reload", "--force")
         node.await_status("200", *token, address)
         link = node.ok(*command, "console", "open")
-        if command != old:
-            assert node.status("-b", COOKIES, address) == "401", "it was made with a key that the console could read"
+        node.await_status("200", "-b", COOKIES, address)
         assert node.status("-d", f"code={link.partition('code=')[2]}", f"{CONSOLE}/enter") == "303"

@@ -9,23 +9,27 @@ import pytest
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
 from tests import REPO_ROOT
-from tests.contract.late_imports_helpers import modules_of
 from tests.machines.nemesis.machines import SETTINGS
+from tests.releases import LAST_RELEASE
 from tests.waiting import until
 
 from .live import LiveLab, plan_cluster, retrying
+from .mixed_versions_helpers import unpack_release
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
-IMPATIENT_RELEASE = "cea87e147"
+IMPATIENT_RELEASE = "cea87e147"  # In 0.2.0, such files meant 1000 ms.
 NODES = ("n1", "n2")
 INSTALLED = "/var/lib/installed"  # On each node, this links to the sources of a release.
-QUORATE = f"PYTHONPATH={INSTALLED} exec {BIN}/python -Pm quorate.command"
+QUORATE = f"PYTHONPATH={INSTALLED} exec {BIN}/python -Pm quorate.cli.main"
 
 
 @pytest.mark.parametrize("token_ms", [1000, 6500], ids=["upgraded", "new"])
 def test_a_change_of_release_keeps_the_token(tmp_path: Path, token_ms: int) -> None:
-    releases = [modules_of(IMPATIENT_RELEASE, tmp_path), str(REPO_ROOT / "src")]
-    first, second = releases if token_ms == 1000 else reversed(releases)
+    for commit in (IMPATIENT_RELEASE, LAST_RELEASE):
+        (tmp_path / commit).mkdir()
+        unpack_release(commit, tmp_path / commit)
+    current = str(REPO_ROOT / "src")
+    first = f"{tmp_path}/{IMPATIENT_RELEASE}/src" if token_ms == 1000 else current
     stack = QuorateStack()
     plan = plan_cluster(stack, NODES)
     plan = dataclasses.replace(
@@ -60,7 +64,7 @@ def test_a_change_of_release_keeps_the_token(tmp_path: Path, token_ms: int) -> N
 
     lab.power_on()
     check()
-    install(second)
-    reboot(*NODES)
+    reboot(*NODES, script=f"ln -sfn {current} {INSTALLED}")
     reboot("n2", script="rm -r /var/lib/quorate")
-    install(first)
+    install(f"{tmp_path}/{LAST_RELEASE}/src")
+    install(current)

@@ -10,6 +10,7 @@ import pytest
 
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
+from tests.releases import LAST_RELEASE
 from tests.waiting import until
 
 from .live import SHORT_TOKEN_MS, LiveLab, plan_cluster, retrying, start_cluster
@@ -22,7 +23,6 @@ NODES = ("n1", "n2", "n3")
 CONFIG = "/etc/quorate/quorate.toml"
 START = f"setsid {BIN}/quorate run --config {CONFIG} </dev/null >/var/log/start.log 2>&1 &"
 ADDRESSES = {"eth0": "10.77.0.2/24", "eth1": "10.78.0.2/24"}  # of n2
-LAST_RELEASE = "f90bde2e"
 STACK = QuorateStack()
 
 

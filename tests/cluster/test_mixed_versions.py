@@ -1,4 +1,4 @@
-"""Run a node of an old commit beside new ones, as in a rolling upgrade, and then upgrade it in place."""
+"""Run a node of the last release beside new ones, as in a rolling upgrade, and then upgrade it in place."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import pytest
 
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from tests.releases import LAST_RELEASE
 from tests.waiting import until
 
 from .daily_cluster import ADDRESS, BASE, NODES, Daily
@@ -17,7 +18,6 @@ from .mixed_versions_helpers import NEW_START, OLD_START, START, unpack_release
 from .settling import wait_until_idle
 
 pytestmark = pytest.mark.namespaces
-OLD = "b1b848a"
 
 
 class Mixed(Daily):
@@ -61,7 +61,7 @@ class Mixed(Daily):
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Mixed:
     old = tmp_path_factory.mktemp("old")
-    unpack_release(OLD, old)
+    unpack_release(LAST_RELEASE, old)
     return Mixed(old)
 
 
@@ -80,8 +80,6 @@ def test_the_old_node_is_upgraded_while_it_serves(cluster: Mixed) -> None:
     """The new version starts from the state that the old version stored."""
     cluster.move_to("n1")
     since = boottime_ns()
-    refused = cluster.lab.run("n1", ["quorate", "reload"], check=False)
-    assert refused.returncode and "Upgrade this node with maintenance once" in refused.stderr, refused
     cluster.crm("-w", "node", "maintenance", "n1")
     cluster.stop("n1")
     cluster.lab.run("n1", ["sh", "-c", f"cat > {START}"], input=NEW_START)

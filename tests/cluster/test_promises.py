@@ -19,6 +19,7 @@ from tests import REPO_ROOT
 from tests.machines.nemesis import machines
 from tests.machines.nemesis.machines import LOCK_PORTS, SERVICE, SETTINGS
 from tests.machines.nemesis.recipes import RECIPES
+from tests.releases import LAST_RELEASE
 from tests.waiting import until
 
 from .live import SHORT_TOKEN_MS, LiveLab, retrying
@@ -27,8 +28,6 @@ from .settling import wait_until_idle
 from .third_party import THIRD
 
 pytestmark = pytest.mark.namespaces
-OLD = "f90bde2e"  # the last release without promises
-WITH_PROMISES = "cea87e147"  # the last release whose watchdogs need stonith-enabled=false
 FENCING_DISABLED = RECIPES["lock-lapse-disabled"]
 INSTALLED = "/var/lib/installed"  # On each machine, this links to the files of a release.
 INSTALLED_PYTHON = f"PYTHONPATH={INSTALLED}/src exec {BIN}/python -Pm"
@@ -170,26 +169,17 @@ def test_a_node_that_wakes_after_a_failover_self_fences_and_the_new_instance_is_
 
 
 def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tmp_path):
-    unpack_release(OLD, tmp_path)
+    unpack_release(LAST_RELEASE, tmp_path)
     old_start = f"PYTHONPATH={tmp_path}/src exec {BIN}/python -Pm quorate.cli.main run --config {SETTINGS}\n"
     pair = started(old_start, (str(tmp_path),), FENCING_DISABLED)
     first, second = reversed(pair.settle())
     pair.change_release(first, NEW_START)
-    assert pair.state_formats() == ["2", "2"]
     assert pair.fail_over() == (first, second)  # this release waits for the last one
     assert pair.fail_over() == (second, first)  # and the last one for this
     boots = pair.boots()
     pair.change_release(second, NEW_START)
     until(lambda: pair.state_formats() == ["3", "3"], "both nodes have stated a promise", seconds=PATIENCE_S)
     assert "failover-time" not in pair.lab.run("n1", ["cibadmin", "--query"]).stdout
-
-    pair.stop(second)
-    refusal = pair.lab.run(second, ["sh", "-c", old_start], check=False)
-    assert refusal.returncode == 78 and "newer release" in refusal.stderr  # it would not keep the promise
-    pair.start(second, NEW_START)
-
-    pair.set_option("n1", "failover-time", "compatible")
-    until(lambda: pair.state_formats() == ["2", "2"], "the last release may run again", seconds=PATIENCE_S)
     for node in NODES:
         pair.change_release(node, old_start)
     assert pair.boots() == boots
@@ -199,7 +189,7 @@ def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tm
 
 @pytest.mark.soak
 def test_a_cluster_with_promises_is_reloaded_under_a_client_and_goes_back(tmp_path):
-    unpack_release(WITH_PROMISES, tmp_path)
+    unpack_release(LAST_RELEASE, tmp_path)
     python = f"[ -e {INSTALLED} ] || ln -s {tmp_path} {INSTALLED}; {INSTALLED_PYTHON}"
     start = f"{python} quorate.cli.main run --config {SETTINGS}\n"
     lock_start = f"{python} quorate.cli.quorate_arbiter run --config /etc/quorate/arbiter-{LOCK_PORTS[0]}.toml"
@@ -218,5 +208,5 @@ def test_a_cluster_with_promises_is_reloaded_under_a_client_and_goes_back(tmp_pa
     assert pair.boots() == [1, 1] and len(pair.instances()) == 1
     assert {request.answer for request in pair.lab.client_requests() if request.started_at > began} == {active}
 
-    assert pair.fail_over() == (standby, active)  # The earlier release can still use what this one has stored.
+    assert pair.fail_over() == (standby, active)  # The last release can still use what this one has stored.
     assert [node for node, _ in pair.instances()] == [active, standby]

@@ -14,6 +14,8 @@ from quorate._version import FULL_VERSION
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
+from quorate.model.rule_versions import OLDEST_RELEASE
+from tests.releases import LAST_RELEASE
 from tests.waiting import until
 
 from .daily_cluster import ADDRESS, BASE, NODES, SETTINGS, Daily
@@ -22,17 +24,16 @@ from .mixed_versions_helpers import install_old_release
 from .web_cluster import interruptions
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
-OLD = "f90bde2e"
 STORE_NODES = ("n1", "n2")
 STORE = '\n[store]\nnodes = ["n1", "n2"]\n'
-BEYOND_LIMIT = 1_100  # operations per transaction; only the earlier release accepts so many, but both must apply them
+BEYOND_LIMIT = 1_100  # operations per transaction; both releases refuse so many
 COMMANDS = """
 import os, sys
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import Invocation
 for line in sys.stdin:
     name, *args = line.split()
-    code = cli.execute(Invocation(name=name, args=args, out=sys.stdout, err=sys.stderr, environ=os.environ))
+    code = pacemaker_commands.execute(Invocation(name=name, args=args, out=sys.stdout, err=sys.stderr, environ=os.environ))
     assert code == 0, (line, code)
 """
 PUT = """
@@ -44,16 +45,14 @@ key, count = sys.argv[1], int(sys.argv[2])
 with StoreConnection(os.environ) as store:
     puts = tuple(Put(f"{key}/{number}".encode(), b"v", 0) for number in range(count))
     transaction = Transaction((), puts)
-    is_old = hasattr(store, "ask")  # the earlier release has other names
-    print(store.ask(requests.Do(transaction)) if is_old else store.send_request(requests.TransactionRequest(transaction)))
+    print(store.send_request(requests.TransactionRequest(transaction)))
 """
 DUMP = """
 import os, msgspec
 from quorate.model.store import requests
 from quorate.tools.store.client import StoreConnection
 with StoreConnection(os.environ) as store:
-    is_old = hasattr(store, "ask")  # the earlier release has other names
-    found = store.ask(requests.Read(b"a", b"z")) if is_old else store.send_request(requests.ReadRequest(b"a", b"z"))
+    found = store.send_request(requests.ReadRequest(b"a", b"z"))
     print(found.revision, msgspec.to_builtins(found.rows, builtin_types=[bytes]))
 """
 
@@ -66,7 +65,7 @@ class MixedCluster(Daily):
     def __init__(self, place: Path) -> None:
         self.nodes, self.viewer = NODES, "n1"
         self.stack = QuorateStack()
-        self.old_python = install_old_release(place, OLD)
+        self.old_python = install_old_release(place, LAST_RELEASE)
         self.pythons = dict.fromkeys(NODES, self.old_python)
         plan = plan_cluster(self.stack, NODES, observe=[VIRTUAL_IP], token_ms=SHORT_TOKEN_MS)
         text, mode = plan.files[SETTINGS]
@@ -105,7 +104,7 @@ class MixedCluster(Daily):
         for node in STORE_NODES:
             until(retrying(lambda node=node: self.quorate(node, "store", "status")), "the store works")
             assert self.put(node, f"{step}/{node}", 100)
-            assert self.put(node, f"large/{node}", BEYOND_LIMIT) == (self.pythons[node] == self.old_python)
+            assert not self.put(node, f"large/{node}", BEYOND_LIMIT)
             self.quorate(node, "claim", f"{step}-{node}")
 
     def put(self, node: str, prefix: str, count: int) -> bool:
@@ -163,10 +162,9 @@ def test_replicas_are_identical_in_every_mix_of_releases(tmp_path: Path) -> None
         assert "Traceback" not in log, log
 
 
-@pytest.mark.parametrize("commit", ["8512d10f", OLD])
-def test_a_client_notices_nothing_of_an_upgrade_by_reload(tmp_path: Path, commit: str) -> None:
+def test_a_client_notices_nothing_of_an_upgrade_by_reload(tmp_path: Path) -> None:
     stack = QuorateStack()
-    old_python = install_old_release(tmp_path, commit)
+    old_python = install_old_release(tmp_path, LAST_RELEASE)
     plan = plan_web_cluster(stack, NODES, token_ms=SHORT_TOKEN_MS)
     boot = ((old_python, "-Pm", "quorate.cli.main", "run", "--config", SETTINGS),)
     lab = start_cluster(dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(tmp_path))))
@@ -178,7 +176,7 @@ def test_a_client_notices_nothing_of_an_upgrade_by_reload(tmp_path: Path, commit
     old_history = lab.run("n1", ["quorate", "history"]).stdout.splitlines()
     for node in NODES:
         assert lab.run(node, ["quorate", "reload"], timeout=200).stdout.endswith(
-            f"{node} runs version {FULL_VERSION} (before: 0.1.0)\n"
+            f"{node} runs version {FULL_VERSION} (before: {OLDEST_RELEASE})\n"
         )
         stack.wait_until_online(lab)
         until(lambda node=node: not lab.pids(node, old_python), "no process of the old release")

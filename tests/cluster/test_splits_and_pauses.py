@@ -20,6 +20,7 @@ from tests.machines import PHYSICAL_MACHINES, guest_clock
 from tests.machines.parity.cluster import BOOT_S
 from tests.machines.parity.devices import Devices
 from tests.machines.parity.scenario import Setup
+from tests.releases import LAST_RELEASE
 from tests.waiting import until
 
 from .daily_cluster import SETTINGS
@@ -30,7 +31,6 @@ from .rounds import tell
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 
-OLD = "25be449b0"  # This is 0.3.0.
 FIRST_SEED, SEED_COUNT = int(os.environ.get("QUORATE_SPLITS_SEED", 0)), int(os.environ.get("QUORATE_SPLITS", 50))
 PATIENCE_S = 180  # This covers a skipped turn.
 AFTERMATH_S = 25  # A late command needs a token and a fencing delay. A fenced node also boots in this time.
@@ -148,12 +148,12 @@ class Pair:
 def old_release(tmp_path_factory, worker_id):
     """Install 0.3.0 once for all workers, and return its directory."""
     own_directory = tmp_path_factory.getbasetemp()
-    directory = (own_directory if worker_id == "master" else own_directory.parent) / OLD
+    directory = (own_directory if worker_id == "master" else own_directory.parent) / LAST_RELEASE
     directory.mkdir(exist_ok=True)
     with (directory / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (directory / "venv").exists():
-            install_old_release(directory, OLD)
+            install_old_release(directory, LAST_RELEASE)
     return directory
 
 
@@ -161,7 +161,7 @@ def old_release(tmp_path_factory, worker_id):
 def test_one_node_survives_and_serves_alone(seed, tmp_path_factory, old_release):
     """The audit of `LiveLab` finds two owners and internal errors."""
     schedule = draw_schedule(seed)
-    print(f"make soak-splits SEED={seed} SEEDS=1: {schedule.describe()}")
+    print(f"make soak ONLY=splits PART=pauses SEED={seed} SEEDS=1: {schedule.describe()}")
     pair = Pair(schedule, tmp_path_factory.mktemp("bmc"), old_release)
     lab = pair.lab
     with pair.devices.serve(lab.directory):

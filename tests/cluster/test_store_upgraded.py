@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.releases import LAST_RELEASE
 from tests.waiting import until
 
 from .daily_cluster import SETTINGS
@@ -14,14 +15,13 @@ from .mixed_versions_helpers import NEW_START, unpack_release
 from .store_upgraded_helpers import NODES, Pair
 
 pytestmark = pytest.mark.namespaces
-OLD = "6d994e32"
 WITH_STORE = f'printf \'\\n[store]\\nnodes = ["n1", "n2"]\\n\' >> {SETTINGS}'
 WITHOUT = f"sed -i '/^\\[store\\]/,$d' {SETTINGS}"
 
 
 @pytest.fixture
 def pair(tmp_path: Path) -> Pair:
-    unpack_release(OLD, tmp_path)
+    unpack_release(LAST_RELEASE, tmp_path)
     return Pair(tmp_path)
 
 

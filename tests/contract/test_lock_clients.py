@@ -12,13 +12,14 @@ import urllib.request
 import pytest
 
 from quorate.arbiter_servers.lock_service.server import EXIT_STORE_TAKEN
+from tests.releases import LAST_RELEASE
 from tests.waiting import PATIENCE_SECONDS
 
 from .etcd_process import EtcdProcess
 from .late_imports_helpers import modules_of
 from .lock_service import LockServiceProcess
 
-LAST_WITHOUT_CLIENTS = "c1dfdbae3"
+LAST_WITHOUT_CLIENTS = "c1dfdbae3"  # 0.4.0 stored no client with a lease.
 
 
 @pytest.fixture(params=["sqlite", "etcd"])
@@ -57,8 +58,8 @@ def ask(service, client, operation, **fields):
         return json.load(response)
 
 
-def earlier_program(directory):
-    modules = str(modules_of(LAST_WITHOUT_CLIENTS, directory))
+def program_of(release, directory):
+    modules = str(modules_of(release, directory))
     return f"import sys; sys.path.insert(0, {modules!r}); from quorate.cli.quorate_arbiter import main; main()"
 
 
@@ -84,12 +85,21 @@ def test_a_lease_stays_with_its_client_through_a_restart_and_a_rename(service):
 
 
 def test_a_lease_survives_a_downgrade_and_an_upgrade(service, tmp_path):
-    earlier = earlier_program(tmp_path)
     service.start()
     token = ask(service, "web", "acquire")["token"]
-    restart(service, earlier)
+    restart(service, program_of(LAST_RELEASE, tmp_path))
+    assert ask(service, "db", "acquire")["outcome"] == "held"
     assert ask(service, "web", "release", token=token)["outcome"] == "released"
-    restart(service, earlier)
+    restart(service, service.program)
+    token = ask(service, "db", "acquire")["token"]
+    restart(service)
+    assert ask(service, "web", "acquire")["owner"] == "db/n1"
+    assert ask(service, "db", "renew", token=token)["outcome"] == "granted"
+
+
+def test_a_stored_lease_without_a_client_stays_with_its_token(service, tmp_path):
+    service.program = program_of(LAST_WITHOUT_CLIENTS, tmp_path)
+    service.start()
     token = ask(service, "db", "acquire")["token"]
     restart(service)
     for operation in ("acquire", "renew", "release", "look"):
@@ -100,7 +110,7 @@ def test_a_lease_survives_a_downgrade_and_an_upgrade(service, tmp_path):
 
 def test_the_only_possible_client_acquires_its_lease_again_after_an_upgrade(service, tmp_path):
     edit(service, 'name = "web"', 'name = "web"\nlocks = ["web"]')
-    service.program = earlier_program(tmp_path)
+    service.program = program_of(LAST_WITHOUT_CLIENTS, tmp_path)
     service.start()
     assert ask(service, "db", "acquire")["outcome"] == "granted"
     restart(service)

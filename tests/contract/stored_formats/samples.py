@@ -1,13 +1,11 @@
-"""Writes and reads a sample of each stored format. It runs with the code of any release, so it knows their former names.
+"""Writes and reads a sample of each stored format. The last release runs it too, to read what this one writes.
 
-To make the fixture of a commit, with an empty etcd on the loopback interface:
+To make the fixture of a release, run this in its checkout, with an empty etcd on the loopback interface:
 
-    mkdir old && git archive COMMIT src | tar -x -C old
-    PYTHONPATH=old/src python -P samples.py write ETCD_URL > COMMIT.xz
+    python -m tests.contract.stored_formats.samples write ETCD_URL > COMMIT.xz
 """
 
 import base64
-import importlib
 import json
 import lzma
 import sys
@@ -20,8 +18,12 @@ from unittest import mock
 
 import msgspec
 
-import quorate
+from quorate.arbiter_servers.lock_service.config import EtcdConfig
+from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
+from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
+from quorate.arbiter_servers.lock_service.store import WriteBatch
 from quorate.core.arbitration import disk_format
+from quorate.core.manager.saved_facts import SavedFacts
 
 KEY, BOOT, LAST_TOKEN = bytes(range(32)), bytes(range(16)), 2**50
 LOCK = {"name": "web", "owner": "n1", "token": 12, "lease_ms": 30_000, "epoch": 3, "lineage": 2}
@@ -34,26 +36,6 @@ _SLOT_NUMBERS = (
 SLOT = {name: number for number, name in enumerate(_SLOT_NUMBERS.split(), 1)}
 SLOT |= {"boot": BOOT, "complete": True, "ending": True, "given_up": False, "holder": HOLDER, "value": HOLDER}
 PILL = {"boot": BOOT, "number": 4, "how": "off", "by": 2, "wall_ms": 5, "cause": "lost"}
-_LOCK_PACKAGES = ("arbiter_servers.lock_service", "third_party.lock_service", "outside", "arbiter")
-_FACTS_MODULES = ("core.manager.saved_facts", "core.manager.restart_facts", "core.manager.memory", "core.node.machine")
-_CAMPAIGN_PACKAGES = (
-    "campaigns.random_faults",
-    "simulation.campaigns.random_faults",
-    "simulation.random_faults",
-    "simulation",
-)
-
-
-def _find(modules, *names):
-    """Return the first of these names in the first of these modules that the release has."""
-    root = Path(quorate.__file__).parent
-    path = next(path for path in modules if (root / f"{path.replace('.', '/')}.py").exists())
-    module = importlib.import_module(f"quorate.{path}")
-    return next(getattr(module, name) for name in names if hasattr(module, name))
-
-
-def _find_lock_class(module, *names):
-    return _find([f"{package}.{module}" for package in _LOCK_PACKAGES], *names)
 
 
 def _base64(data):
@@ -74,7 +56,7 @@ class SqliteLocks:
         self.directory = directory
 
     def open(self):
-        return closing(_find_lock_class("sqlite_store", "SqliteStore")(self.directory, run_directory=self.directory))
+        return closing(SqliteStore(self.directory, run_directory=self.directory))
 
     def dump(self):
         return (self.directory / "locks.sqlite").read_bytes()
@@ -90,8 +72,8 @@ class EtcdLocks:
         self.directory, self._url, self._prefix = directory, url, f"/{uuid.uuid4()}/".encode()
 
     def open(self):
-        config = _find_lock_class("config", "EtcdConfig", "Etcd")(endpoints=(self._url,), prefix=self._prefix.decode())
-        return closing(_find_lock_class("etcd_store", "EtcdStore")(config, run_directory=self.directory))
+        config = EtcdConfig(endpoints=(self._url,), prefix=self._prefix.decode())
+        return closing(EtcdStore(config, run_directory=self.directory))
 
     def dump(self):
         pairs = _call_etcd(self._url, "range", key=self._prefix, range_end=self._prefix + b"~")["kvs"]
@@ -111,11 +93,10 @@ def lock_stores(directory, etcd_url):
 
 
 def write_locks(place):
-    batch_class = _find_lock_class("store", "WriteBatch", "Batch")
     batch = {"locks": [LOCK], "plain_locks": [PLAIN_LOCK], "last_token": LAST_TOKEN, "is_settled": True}
     with place.open() as store:
         store.load()
-        store.write(msgspec.convert(batch, batch_class))
+        store.write(msgspec.convert(batch, WriteBatch))
     return place.dump()
 
 
@@ -144,19 +125,19 @@ def read_disk(blocks):
 
 def write_facts():
     """Return the longest restart facts of a simulated node that runs a service and has lost its peer."""
-    run_seed = _find([f"{package}.campaign" for package in _CAMPAIGN_PACKAGES], "run_seed")
-    facts_class = _find(_FACTS_MODULES, "SavedFacts", "_Facts")
+    from tests.campaigns.random_faults.campaign import run_seed
+
     with mock.patch.object(msgspec.msgpack, "encode", wraps=msgspec.msgpack.encode) as encode:
         for seed in (1, 2):
             run_seed(seed, (2,), ("partition", "power-cut"))
-    saved = [msgspec.msgpack.encode(call.args[0]) for call in encode.mock_calls if type(call.args[0]) is facts_class]
+    saved = [msgspec.msgpack.encode(call.args[0]) for call in encode.mock_calls if type(call.args[0]) is SavedFacts]
     return max(
         (data for data in saved if all(map(msgspec.msgpack.decode(data).get, ("absent", "activities")))), key=len
     )
 
 
 def read_facts(data):
-    return msgspec.msgpack.decode(data, type=_find(_FACTS_MODULES, "SavedFacts", "_Facts"))
+    return msgspec.msgpack.decode(data, type=SavedFacts)
 
 
 def write_samples(stores):

@@ -1,4 +1,4 @@
-"""This release reads the lock stores, quorum disks and restart facts of earlier ones, and they read its own.
+"""This release reads the lock stores, quorum disks and restart facts of earlier ones, and the last one reads its own.
 
 Each fixture was written by the commit that it is named for (see `samples.py`).
 """
@@ -23,6 +23,7 @@ from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from tests.contract.etcd_process import EtcdProcess
 from tests.contract.late_imports_helpers import modules_of
+from tests.releases import LAST_RELEASE
 
 from . import samples
 
@@ -34,7 +35,7 @@ COMMITS = (
     "d96ebfdb",  # the last with format 1 of the quorum disk
     LAST_WITHOUT_NUMBERS,
 )
-RELEASE_0_4_0 = "c1dfdbae3"
+NUMBERED_RELEASES = ("c1dfdbae3", "49638f113")  # 0.4.0 and 0.5.0
 # These fixtures have only restart facts, of formats 2, 2 and 3. The second is from a node with a full disk.
 FACTS_COMMITS = ("a18a5f3f", "c0901f9a", "25be449b0")
 RETIRED_FACTS = {"keepless_since", "quorum"}  # The promises to self-fence have replaced them.
@@ -78,12 +79,12 @@ def start_manager(data):
 
 
 @pytest.mark.parametrize("kind", ["sqlite", "etcd"])
-@pytest.mark.parametrize("commit", [*COMMITS, RELEASE_0_4_0])
+@pytest.mark.parametrize("commit", [*COMMITS, *NUMBERED_RELEASES])
 def test_a_lock_store_is_migrated(commit, kind, tmp_path, etcd_url):
     place = samples.lock_stores(tmp_path, etcd_url)[kind]
     contents = samples.read_locks(place, written_by(commit)[kind])
-    # 0.4.0 has stored the longest lease itself, and counts that of the plain lock too.
-    longest_ms = (samples.PLAIN_LOCK if commit == RELEASE_0_4_0 else samples.LOCK)["lease_ms"]
+    # These have stored the longest lease themselves, and count that of the plain lock too.
+    longest_ms = (samples.PLAIN_LOCK if commit in NUMBERED_RELEASES else samples.LOCK)["lease_ms"]
     assert_contains(contents, LOCKS | {"doubt": Doubt.BOOTED, "longest_lease_ms": longest_ms})
     if kind == "etcd":
         assert_contains(place.dump(), {b"format": b"2", b"longest_lease_ms": b"%d" % longest_ms})
@@ -94,14 +95,14 @@ def test_a_lock_store_is_migrated(commit, kind, tmp_path, etcd_url):
             )
 
 
-@pytest.mark.parametrize("commit", [*COMMITS, RELEASE_0_4_0])
+@pytest.mark.parametrize("commit", [*COMMITS, *NUMBERED_RELEASES])
 def test_a_quorum_disk_is_read_whole(commit):
     blocks = written_by(commit)["disk"]
     assert_contains(samples.read_disk(blocks), [samples.SLOT | {"spare_disks": 0}, samples.PILL])
     assert blocks[0] == samples.write_disk()[0]
 
 
-@pytest.mark.parametrize("commit", [*COMMITS, *FACTS_COMMITS, RELEASE_0_4_0])
+@pytest.mark.parametrize("commit", [*COMMITS, *FACTS_COMMITS, *NUMBERED_RELEASES])
 def test_restart_facts_are_read_whole(commit):
     data = written_by(commit)["facts"]
     facts = {name: value for name, value in msgspec.msgpack.decode(data).items() if name not in RETIRED_FACTS}
@@ -117,14 +118,7 @@ def test_a_configuration_that_an_earlier_build_could_not_store_is_adopted():
     assert manager.state.cib.find_configured("web") is not None and manager.replication.own_disk_problem
 
 
-@pytest.mark.parametrize(
-    "commit",
-    [
-        pytest.param(commit, marks=[] if commit in ("cea87e147", RELEASE_0_4_0) else pytest.mark.soak)
-        for commit in (*COMMITS, RELEASE_0_4_0)
-    ],
-)
-def test_an_earlier_release_reads_what_this_one_writes(commit, tmp_path, etcd_url):
+def test_the_last_release_reads_what_this_one_writes(tmp_path, etcd_url):
     manager = start_manager(written_by(LAST_WITHOUT_NUMBERS)["facts"])
     manager.handle(ev.SaveFinished(key=0, error="read-only file system"), SECOND)
     manager.replication.unstored_expiries = (((1, 0), "n2", 7),)
@@ -134,23 +128,19 @@ def test_an_earlier_release_reads_what_this_one_writes(commit, tmp_path, etcd_ur
     assert samples.read_facts(facts).unsaved is not None
     written = {"facts": facts, "disks": [samples.write_disk(), samples.write_disk(spare_disks=1)]}
     for kind, place in samples.lock_stores(tmp_path, etcd_url).items():
-        assert samples.read_locks(place, written_by(commit)[kind]).doubt is Doubt.BOOTED
+        assert samples.read_locks(place, written_by(LAST_RELEASE)[kind]).doubt is Doubt.BOOTED
         written[kind] = place.dump()
 
     output = subprocess.check_output(
         [sys.executable, "-BP", samples.__file__, "read", etcd_url],
         input=msgspec.msgpack.encode(written),
-        env=os.environ | {"PYTHONPATH": modules_of(commit, tmp_path)},
+        env=os.environ | {"PYTHONPATH": modules_of(LAST_RELEASE, tmp_path)},
     )
 
     read = msgspec.msgpack.decode(lzma.decompress(output))
     assert_contains(read, {"sqlite": LOCKS, "etcd": LOCKS})
-    # A release that knows no spare disks must not rely on the watchdog of a node that has some.
-    with_spares = samples.SLOT | (
-        {"spare_disks": 1} if commit in (LAST_WITHOUT_NUMBERS, RELEASE_0_4_0) else {"death_ms": 0}
-    )
+    with_spares = samples.SLOT | {"spare_disks": 1}
     assert_contains(read["disks"], [[samples.SLOT, samples.PILL], [with_spares, samples.PILL]])
     assert read["facts"]["absent"] and read["facts"]["activities"]
-    assert read["facts"].get("format") == (4 if commit == RELEASE_0_4_0 else None)
-    known_facts = {name: value for name, value in read["facts"].items() if name not in RETIRED_FACTS}
-    assert_contains(samples.read_facts(facts), known_facts)
+    assert read["facts"]["format"] == 4
+    assert_contains(read["facts"], msgspec.msgpack.decode(facts))
