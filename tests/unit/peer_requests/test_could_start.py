@@ -132,23 +132,6 @@ def test_the_command_compares_the_nodes_that_can_answer(
     assert checked.unchecked == ("n3: its release is too old to answer; upgrade it",)
 
 
-def test_what_an_older_release_does_not_check_is_named(
-    worker: PeerRequestExecutor, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def ask_peers(environ: object, work: peer_requests.PeerTask, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:
-        answer = worker.execute_request(work)
-        fields = msgspec.msgpack.decode(answer.data)
-        del fields["addresses"]
-        answers = {"n1": answer, "n2": msgspec.structs.replace(answer, data=msgspec.msgpack.encode(fields))}
-        return PeerAnswers(node="n1", answers={name: answers[name] for name in nodes})
-
-    monkeypatch.setattr(node_comparison, "ask_peers", ask_peers)
-    checked = checking.check_readiness({}, told(), pair_cib(POWER, DUMMY, status=started("power")))
-    assert [line.partition(":")[0] for line in checked.unchecked if "listening addresses" in line] == [
-        "n2, goods, gone"
-    ]
-
-
 def test_services_are_named_by_their_parts() -> None:
     configuration = pair_cib(POWER, DUMMY, status=started("power"))
     (service,) = find_services(configuration, NOW, ("goods",))

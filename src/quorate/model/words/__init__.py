@@ -159,11 +159,6 @@ class LocalizedError(ValueError):
         super().__init__(message)
         self.localized_message = message
 
-    @property
-    def said(self) -> LocalizedText:
-        """The former name of `localized_message`, for modules that a process of an earlier release may import."""
-        return self.localized_message
-
     def __str__(self) -> str:
         return in_words(self.localized_message)
 
