@@ -23,6 +23,8 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.programs import run_command
 from quorate.tools.invocation import Invocation
 
+from .small_files import decode_file, require_decoded
+
 SAVED_CIB = "/var/lib/pacemaker/cib/cib.xml"
 CONF_BYTES_MAX = 1 << 20
 COMMAND_TIMEOUT_SECONDS = 60
@@ -43,9 +45,7 @@ class CibSource(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_corosync_conf(path: Path) -> Section:
-    """Read a corosync.conf. A byte order mark, any line endings and comments in any encoding are accepted. Raises
-    CommandFailed.
-    """
+    """Read a corosync.conf. Any line endings, and comments in any encoding, are accepted. Raises CommandFailed."""
     try:
         with open(path, "rb") as file:
             data = file.read(CONF_BYTES_MAX + 1)
@@ -58,10 +58,15 @@ def read_corosync_conf(path: Path) -> Section:
         raise CommandFailed(
             Exit.DATAERR, f"{path} is longer than {limit}; shorten it, or name another file with --corosync-conf"
         )
-    if b"\0" in data:
+    text = decode_file(data, path)
+    if "\0" in text:
         raise CommandFailed(Exit.DATAERR, f"{path} is not a corosync.conf; name the right file with --corosync-conf")
+    text = replace_invisible(text)
+    for number, line in enumerate(text.splitlines(), start=1):
+        if not line.lstrip().startswith("#"):
+            require_decoded(line, f"{path}:{number}")
     try:
-        return corosync_conf.parse_conf(replace_invisible(data.decode("utf-8-sig", errors="replace")), str(path))
+        return corosync_conf.parse_conf(text, str(path))
     except corosync_conf.ConfError as error:
         raise CommandFailed(Exit.CONFIG, str(error)) from None
 
@@ -82,7 +87,7 @@ def find_cib(call: Invocation, path: str | None) -> CibSource:
         raise CommandFailed(Exit.NOINPUT, f"{problem} {path}; name its CIB with --cib") from None
     except OSError as error:
         raise CommandFailed(Exit.NOINPUT, f"{path} cannot be read: {error.strerror or error}") from None
-    return CibSource(cib=_parse_cib(data.removeprefix(b"\xef\xbb\xbf"), path), name=path)
+    return CibSource(cib=_parse_cib(data, path), name=path)
 
 
 def _parse_cib(data: bytes, source: str) -> Cib:

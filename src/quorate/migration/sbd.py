@@ -21,7 +21,7 @@ from quorate.tools.installation.layout import path_in_root
 from quorate.tools.node.node_files import write_atomically
 
 from . import old_cluster
-from .small_files import load_small_text
+from .small_files import load_small_text, require_decoded
 
 _SETTINGS_FILES = (Path("/etc/default/sbd"), Path("/etc/sysconfig/sbd"))
 _SAVED_DISKS_FILE = "imported-sbd-disks"  # in the state directory
@@ -61,10 +61,17 @@ class _SavedDisks(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def load_sbd_settings(root: Path) -> SbdSettings | None:
-    """Return sbd's settings on the machine at `root`, or None if it has no such file. Raises OSError."""
+    """Return sbd's settings on the machine at `root`, or None if it has no such file.
+
+    Raises OSError, CommandFailed.
+    """
     files = [file for file in (path_in_root(root, path) for path in _SETTINGS_FILES) if file.exists()]
-    texts = [load_small_text(file) for file in files]
-    return parse_sbd_settings("\n".join(texts)) if texts else None
+    if not files:
+        return None
+    settings = parse_sbd_settings("\n".join(map(load_small_text, files)))
+    for device in (settings.watchdog_device, *settings.devices):
+        require_decoded(device, f"{' or '.join(map(str, files))}: {device}")
+    return settings
 
 
 def save_disks(settings: Settings, disks: Sequence[SbdDisk]) -> None:

@@ -1,12 +1,19 @@
-"""Reads the small files of the old stack, such as keys, units and environment files."""
+"""Reads the small files of the old stack, such as keys, units and environment files.
+
+Their comments may be in any encoding. So invalid bytes are decoded as U+FFFD, and `require_decoded` refuses them in
+what the import uses.
+"""
 
 from __future__ import annotations
 
 from pathlib import Path
 
+from quorate.model.files import saved_text
+from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
 
 FILE_BYTES_MAX = 256 * 1024
+_INVALID_BYTE = "\ufffd"
 
 
 def load_small_file(path: Path) -> bytes:
@@ -20,4 +27,18 @@ def load_small_file(path: Path) -> bytes:
 
 def load_small_text(path: Path) -> str:
     """Return the text of a file, with line feeds as its line ends. Raises OSError, CommandFailed."""
-    return load_small_file(path).decode("utf-8-sig", errors="replace").replace("\r\n", "\n").replace("\r", "\n")
+    return decode_file(load_small_file(path), path)
+
+
+def decode_file(data: bytes, path: Path) -> str:
+    """Return the text of a file's content, with line feeds as its line ends. Raises CommandFailed."""
+    try:
+        return saved_text.decode_text(data, errors="replace").replace("\r\n", "\n").replace("\r", "\n")
+    except saved_text.NotText as error:
+        raise CommandFailed(Exit.DATAERR, f"{path}: {error}; {in_words(saved_text.REMEDY)}") from None
+
+
+def require_decoded(value: str, place: str) -> None:
+    """Raise CommandFailed if the value had invalid bytes. The message omits the value, which may be a password."""
+    if _INVALID_BYTE in value:
+        raise CommandFailed(Exit.DATAERR, f"{place}: a character is not UTF-8; {in_words(saved_text.REMEDY)}")

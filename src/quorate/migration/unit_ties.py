@@ -26,7 +26,7 @@ from quorate.tools.installation.layout import (
 from quorate.tools.installation.stand_ins import is_own_file
 from quorate.tools.node.node_files import write_atomically
 
-from .small_files import load_small_text
+from .small_files import load_small_text, require_decoded
 
 DROP_IN = LOCAL_UNIT_DIR / f"{UNIT_NAME}.d" / "from-pacemaker.conf"
 ENVIRONMENT_FILE = Path("/etc/quorate/pacemaker.env")  # readable only by root, because a variable may hold a password
@@ -68,7 +68,7 @@ class UnitTies(msgspec.Struct, kw_only=True):
 
 
 def find_ties(root: Path) -> UnitTies:
-    """Read the ties from the machine at `root`."""
+    """Read the ties from the machine at `root`. Raises OSError, CommandFailed."""
     ties = UnitTies()
     for path in find_in_effect(root, f"{PACEMAKER_UNIT_ALIAS}.d/*.conf"):
         _add_drop_in(ties, root, path)
@@ -81,7 +81,9 @@ def find_ties(root: Path) -> UnitTies:
         _add_dependent_unit(ties, root, path)
     for path in _PACEMAKER_ENVIRONMENT_FILES:
         variables = [pair for pair in load_variables(root, path) if not pair[0].startswith(PACEMAKER_VARIABLE_PREFIXES)]
-        ties.variable_lines += [f"{name}={value}" for name, value in variables]
+        for name, value in variables:
+            require_decoded(value, f"{path}: {name}")
+            ties.variable_lines.append(f"{name}={value}")
         ties.note(path, "migration.tie-copied", [name for name, _ in variables])
     return ties
 
@@ -101,6 +103,7 @@ def _add_drop_in(ties: UnitTies, root: Path, path: Path) -> None:
         else:
             dropped_keys.append(key)
             continue
+        require_decoded(value, f"{path}: {key}")
         copied_keys.append(key)
     ties.note(path, "migration.tie-copied", copied_keys)
     ties.note(path, "migration.tie-dropped", dropped_keys)

@@ -25,7 +25,7 @@ from quorate.base.locations import PACKAGE_PREFIX, installation_prefixes
 # but from the installed files.
 LIBRARIES = frozenset(
     "_cffi_backend anyio cffi click cryptography dbus_fast h11 httptools idna lxml msgspec prometheus_client "
-    "prompt_toolkit pycparser sniffio starlette tomlkit typing_extensions uvicorn wcwidth".split()
+    "prompt_toolkit pycparser sniffio starlette tomlkit typing_extensions uvicorn wcwidth webencodings".split()
 )
 FAPOLICYD_DIRECTORY = "/etc/fapolicyd"
 _BYTECODE_DIRECTORY = "__pycache__"

@@ -12,9 +12,8 @@ import msgspec
 from quorate.migration.core.keepalived.differences import Difference
 from quorate.migration.core.keepalived.node import interpret_node
 from quorate.migration.core.keepalived.roles import NodeConfiguration
+from quorate.migration.small_files import decode_file
 from quorate.model.files.keepalived import FILE_BYTES_MAX, statement_tree
-from quorate.model.files.saved_text import REMEDY, NotText, decode_text
-from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
 
 DIRECTORY = Path("/etc/keepalived")
@@ -95,7 +94,4 @@ def _load_text(path: Path) -> str:
         ) from None
     if len(data) > FILE_BYTES_MAX:
         raise CommandFailed(Exit.DATAERR, f"{path} is longer than {FILE_BYTES_MAX // 1024} KiB; name a keepalived.conf")
-    try:
-        return decode_text(data, errors="replace").replace("\r\n", "\n").replace("\r", "\n")
-    except NotText as error:
-        raise CommandFailed(Exit.DATAERR, f"{path} {error}; {in_words(REMEDY)}") from None
+    return decode_file(data, path)

@@ -1,28 +1,21 @@
-"""Decode text files as editors on any system save them: UTF-8 with or without a byte order mark, or UTF-16 or UTF-32
-with one.
+"""Decode text files as editors on any system save them: UTF-8 with or without a byte order mark, or UTF-16 with one.
 
-A file whose encoding is uncertain is refused, with the cause. Line endings are left unchanged. In a configuration
-(`text_of`), invisible characters from pasted text, such as no-break spaces, are normalized outside strings and
-comments.
+The encoding is never guessed: any other file is refused, with the cause. Line endings are left unchanged. In a
+configuration (`text_of`), invisible characters from pasted text, such as no-break spaces, are normalized outside
+strings and comments.
 """
 
 from __future__ import annotations
 
-import codecs
 import re
+
+import webencodings
 
 from quorate.model.sentences import say
 from quorate.model.text.escaping import replace_invisible
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import LocalizedError
 
-_BYTE_ORDER_MARKS = (  # The longer marks come first, because that of UTF-32 begins like that of UTF-16.
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-    (codecs.BOM_UTF8, "utf-8-sig"),
-)
 _TOML_TOKEN = lazy_pattern(  # Matches TOML's four kinds of strings, and comments, as `kept`.
     r"""(?P<kept>\"{3}[\s\S]*?\"{3}|'{3}[\s\S]*?'{3}|"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|\#[^\n]*)|[^"'\#]+|["']""",
     re.VERBOSE,
@@ -61,17 +54,12 @@ def secret_in(data: bytes) -> str:
 
 
 def decode_text(data: bytes, *, errors: str = "strict") -> str:
-    """Decode any text without altering it. `errors` handles bytes that are not UTF-8, as in `bytes.decode`.
-
-    Raises NotText.
-    """
-    encoding = next((name for mark, name in _BYTE_ORDER_MARKS if data.startswith(mark)), "utf-8")
-    if encoding == "utf-8" and b"\0" in data[:2]:
-        raise NotText(say("mistakes.no-mark"))  # UTF-16 without a byte order mark
-    if encoding.startswith(("utf-16", "utf-32")):
-        errors = "strict"
+    """Decode any text without altering it. `errors` handles invalid bytes, as in `bytes.decode`. Raises NotText."""
     try:
-        return data.decode(encoding, errors)
+        text, _ = webencodings.decode(data, webencodings.UTF8, errors)
     except UnicodeDecodeError as error:
-        encoding_name = encoding.removesuffix("-sig").upper()
-        raise NotText(say("mistakes.no-encoding", place=error.start, encoding=encoding_name)) from None
+        place = len(data) - len(error.object) + error.start  # The error does not count the byte order mark.
+        raise NotText(say("mistakes.no-encoding", place=place, encoding=error.encoding.upper())) from None
+    if "\0" in text[:2]:  # UTF-16 without a mark passes for UTF-8, and UTF-32 for UTF-16.
+        raise NotText(say("mistakes.no-mark"))
+    return text

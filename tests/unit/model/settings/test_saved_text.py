@@ -17,7 +17,7 @@ from quorate.arbiter_servers.lock_service import etcd_store
 from quorate.arbiter_servers.witness.config import FenceDeviceConfig
 from quorate.arbiter_servers.witness.power import resolve_parameters
 from quorate.host.arbiters.lock import read_token
-from quorate.model.files.saved_text import secret_in, text_of
+from quorate.model.files.saved_text import NotText, secret_in, text_of
 from quorate.model.text.escaping import invisible_character_names, replace_invisible
 from tests import REPO_ROOT
 
@@ -94,12 +94,29 @@ READERS: dict[str, Callable[[Path], str]] = {
         b"\xef\xbb\xbfs3 cret\r\n",
         b"s3 cret\n\xef\xbb\xbf",
         "s3 cret\r\n".encode("utf-16"),
+        "\ufeffs3 cret\r\n".encode("utf-16-be"),
         b"\ns3 cret\n\n",
     ],
 )
 def test_no_reader_takes_editor_residue_for_a_part_of_the_secret(reader: str, saved: bytes, tmp_path: Path):
     (tmp_path / "secret").write_bytes(saved)
     assert READERS[reader](tmp_path / "secret") == "s3 cret"
+
+
+@pytest.mark.parametrize(
+    ("saved", "cause"),
+    [
+        ("s3crät".encode("latin-1"), "byte 4 is not UTF-8"),
+        (b"\xef\xbb\xbfs3cr\xe4t", "byte 7 is not UTF-8"),
+        ("s3cret".encode("utf-16")[:-1], "byte 12 is not UTF-16"),
+        ("s3cret".encode("utf-16-be"), "UTF-16 without a byte order mark"),
+        ("\ufeffs3cret".encode("utf-32-le"), "is UTF-32"),
+        ("\ufeffs3cret".encode("utf-32-be"), "byte 2 is not UTF-8"),
+    ],
+)
+def test_a_secret_in_another_encoding_is_refused(saved: bytes, cause: str):
+    with pytest.raises(NotText, match=cause):
+        secret_in(saved)
 
 
 TOKEN_READERS: dict[str, Callable[[Path], str]] = {

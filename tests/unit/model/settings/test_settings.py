@@ -222,7 +222,7 @@ def test_a_file_as_editors_save_it(encoding: str) -> None:
 
 
 def test_utf_16_that_does_not_say_so() -> None:
-    with pytest.raises(SettingsError, match="is UTF-16 without a byte order mark; save the file as UTF-8"):
+    with pytest.raises(SettingsError, match="is UTF-32, or UTF-16 without a byte order mark; save the file as UTF-8"):
         Settings.parse_bytes(WHOLE.encode("utf-16-le"), "f")
 
 

@@ -540,7 +540,10 @@ def test_xml_as_editors_save_it(shell: Shell) -> None:
 
 def test_undecodable_input_is_refused_with_the_cause(shell: Shell) -> None:
     for data, cause in (
-        ("primitive x Dummy\n".encode("utf-16-le"), "f: is UTF-16 without a byte order mark; save the file as UTF-8"),
+        (
+            "primitive x Dummy\n".encode("utf-16-le"),
+            "f: is UTF-32, or UTF-16 without a byte order mark; save the file as UTF-8",
+        ),
         ("primitive x Dummy fake=ö\n".encode("latin-1"), "line 1: primitive: a character is not UTF-8"),
     ):
         (shell.directory / "f").write_bytes(data)

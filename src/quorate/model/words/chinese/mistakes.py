@@ -7,7 +7,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "too-long": "超过 {most} 字节",
     "no-configuration": "这不是 quorate 的配置文件",
-    "no-mark": "是没有字节顺序标记的 UTF-16",
+    "no-mark": "是 UTF-32，或没有字节顺序标记的 UTF-16",
     "no-encoding": "第 {place} 个字节不是 {encoding}",
     "save-as-utf8": "请将文件保存为 UTF-8",
     "no-toml": "这不是 TOML：{error}",

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "too-long": "is longer than {most} bytes",
     "no-configuration": "this is not a quorate configuration",
-    "no-mark": "is UTF-16 without a byte order mark",
+    "no-mark": "is UTF-32, or UTF-16 without a byte order mark",
     "no-encoding": "byte {place} is not {encoding}",
     "save-as-utf8": "save the file as UTF-8",
     "no-toml": "this is not TOML: {error}",
