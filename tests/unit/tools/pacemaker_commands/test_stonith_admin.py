@@ -184,7 +184,7 @@ def test_an_ambiguous_command_fences_nobody(manager: FakeManager, words: tuple[s
 
 
 def test_a_failover_is_shown_step_by_step() -> None:
-    from quorate.tools.shell.levels.history import format_failover
+    from quorate.tools.shell.levels.history_timeline import format_failover
 
     starts = [
         (1_700_000_011, "address", "node1", True),

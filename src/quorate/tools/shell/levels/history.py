@@ -1,292 +1,18 @@
-"""The `history` level of the crm shell: a timeline of events on all nodes, and the scheduler's past transitions.
-
-The timeline has the operations in the CIB's status section and the fencing history. The incident record adds the steps
-that these lack, or have lost to a cleanup or a reboot.
-
-Transitions come from the scheduler
-inputs saved on this node, so they are found on the node that was the DC.
-"""
+"""The `history` level of the crm shell: a timeline of events on all nodes, and the scheduler's past transitions."""
 
 from __future__ import annotations
 
-import os
-import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
-import msgspec
-
-from quorate.base.locations import config_file
-from quorate.model.cib import Cib
-from quorate.model.cib.copies import multiple_active_findings
-from quorate.model.dates.time import clamp_to_calendar
-from quorate.model.ids import SECOND
-from quorate.model.incidents import FactKind, Incident
-from quorate.model.messages import protocol
-from quorate.model.state.fencings import MANUAL_DEVICE
-from quorate.model.text.patterns import lazy_pattern
-from quorate.model.values import parse_digits
-
-from ...client import raw_settings
-from ...explain.steps import format_step
-from ...failure import CommandFailed, Exit
 from .. import completions
-from ..language.lexer import LanguageError
 from ..session import Session
-from ..structure import did_you_mean
 from . import Command, Level
-from .node import require_node
-
-STATE_DIR_DEFAULT = "/var/lib/quorate"
-_INPUT_FILE_NAME = lazy_pattern(r"^pe-input-(\d+)\.(?:bz2|xml)$")
-_RESULT_TEXTS = {"0": "ok", "7": "not running", "8": "promoted", "193": "no result yet"}
-DEFAULT_TRANSITION_COUNT = 20  # Number of transitions that `history transitions` lists by default.
-
-
-class HistoryEvent(msgspec.Struct, frozen=True, order=True):
-    """One event of the timeline."""
-
-    at: int  # Wall-clock time in seconds, by the clock of the node on which the event happened.
-    node: str
-    description: str
-    resource: str = ""
-    key: str = ""  # The transition key of an operation, or the id of a fencing.
-
-    def format_line(self) -> str:
-        timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(clamp_to_calendar(self.at)))
-        return f"{timestamp}  {self.node:<12} {self.description}"
-
-
-def operation_events(cib: Cib) -> Iterator[HistoryEvent]:
-    """Yield an event for each operation in the CIB's status section."""
-    for state in cib.root.iterfind("status/node_state"):
-        for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            for op in resource.iterfind("lrm_rsc_op"):
-                timestamp = op.get("last-rc-change") or ""
-                if not timestamp.isdecimal() or timestamp == "0":
-                    continue
-                task, code, name = op.get("operation") or "", op.get("rc-code") or "", resource.get("id") or ""
-                interval = op.get("interval") or "0"
-                interval_suffix = "" if interval == "0" else f" every {interval} ms"
-                key_fields = (op.get("transition-key") or "").split(":")
-                expected_code = key_fields[2] if len(key_fields) > 3 else "0"
-                unexpected_suffix = "" if code == expected_code else "  UNEXPECTED"
-                reason = f" ({op.get('exit-reason')})" if op.get("exit-reason") else ""
-                result_text = _RESULT_TEXTS.get(code, f"failed with {code}")
-                yield HistoryEvent(
-                    parse_digits(timestamp),
-                    state.get("uname") or "",
-                    f"{task} of {name}{interval_suffix}: {result_text}{reason}{unexpected_suffix}",
-                    name,
-                    # All results of a recurring monitor have the same key, and only a failed one is a step.
-                    op.get("transition-key", "") if unexpected_suffix or interval == "0" else "",
-                )
-
-
-def _fencing_events(status: protocol.StatusReply) -> Iterator[HistoryEvent]:
-    for record in (*status.fences, *status.cancelled_fences):
-        executor = record.executor or "nobody yet"
-        reason = f" ({record.reason})" if record.reason else ""
-        cause = f"; cause: {record.cause}" if record.cause else ""
-        description = (
-            f"{record.action} of {record.target} by {executor} for {record.client}: {record.state}{reason}{cause}"
-        )
-        yield HistoryEvent(record.ended_at or record.began_at, record.target, description, record.target, record.id)
-
-
-def _multiple_active_events(cib: Cib) -> Iterator[HistoryEvent]:
-    """Yield an event for each time that a resource was found running on several nodes at once."""
-    for incident in multiple_active_findings(cib.root):
-        description = f"{incident.resource} WAS FOUND RUNNING on {' and '.join(incident.nodes)} at once"
-        yield HistoryEvent(incident.at, incident.recording_nodes[0], description, incident.resource)
-
-
-def _incident_events(incidents: Iterable[Incident], known_events: list[HistoryEvent]) -> Iterator[HistoryEvent]:
-    """Yield the steps of the incidents, except those that are among `known_events`."""
-    known_keys = {event.key for event in known_events if event.key}
-    for incident in incidents:
-        for fact in incident.timeline:
-            text = format_step(fact, is_fence_target=False, is_cause=fact is incident.cause_fact)
-            if text and fact.key not in known_keys:
-                yield HistoryEvent(fact.at // SECOND, fact.node, f"{text} [incident {incident.id}]", fact.resource)
-
-
-def _timeline(session: Session, args: list[str]) -> int:
-    cib = session.cib()
-    nodes = [node.get("uname") or "" for node in cib.configuration.iterfind("nodes/node")]
-    status = (
-        session.backend.status(cib=False, all_incidents=True) if session.is_live else protocol.StatusReply(serial=0)
-    )
-    events = sorted([*operation_events(cib), *_fencing_events(status), *_multiple_active_events(cib)])
-    events = sorted([*events, *_incident_events(status.incidents or (), events)], key=lambda event: event.at)
-    known_names = {*nodes, *(event.resource for event in events), *completions.resources(session, [])}
-    for word in args:
-        if word not in known_names:
-            raise LanguageError(f"{word} is neither a node nor a resource{did_you_mean(word, sorted(known_names))}")
-    for event in events:
-        if not args or event.node in args or event.resource in args:
-            session.print_line(event.format_line())
-    return 0
-
-
-# These agents send gratuitous ARP at the end of their start.
-ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress", "address"})
-# If the incident record lacks a fencing, a start on another node within this time counts as part of the failover.
-FAILOVER_WINDOW_S = 120
-
-
-def _show_failovers(session: Session, args: list[str]) -> int:
-    """Print each successful fencing and the resource starts that followed it.
-
-    The replicated data has a resolution of one second. The DC's log has the milliseconds.
-    """
-    if len(args) > 1:
-        raise session.usage_error("history takeovers [NODE]")
-    if not session.is_live:
-        return session.error("a CIB file has no fencing history; use a live cluster")
-    status = session.backend.status(cib=False, all_incidents=True)
-    records = status.fences
-    if args and all(fence_record.target != args[0] for fence_record in records):  # A removed node still has records.
-        require_node(session, args[0])
-    fencings = [
-        fence_record
-        for fence_record in records
-        if fence_record.state == "success"
-        and fence_record.action != "on"
-        and (not args or fence_record.target == args[0])
-    ]
-    if not fencings:
-        session.info("no failover" + (f" from {args[0]}" if args else ""))
-    cib = session.cib()
-    for record in fencings:
-        for line in format_failover(record, _starts_after(record, status.incidents or (), cib)):
-            session.print_line(line)
-    return 0
-
-
-def _starts_after(
-    record: protocol.FenceRecord, incidents: Iterable[Incident], cib: Cib
-) -> list[tuple[int, str, str, bool]]:
-    """Return the starts that followed a fencing in its incident, in the form of `_successful_starts`."""
-    histories = cib.root.iterfind("status/node_state/lrm/lrm_resources/lrm_resource")
-    addresses = {history.get("id") for history in histories if history.get("type") in ADDRESS_AGENTS}
-    for incident in incidents:
-        if positions := [position for position, fact in enumerate(incident.facts) if fact.key == record.id]:
-            return [
-                (max(fact.at // SECOND, record.ended_at), fact.resource, fact.node, fact.resource in addresses)
-                for fact in incident.facts[positions[-1] :]
-                if fact.kind is FactKind.ACTION_COMPLETED and fact.operation in ("start", "promote")
-            ]
-    return [start for start in _successful_starts(cib) if start[0] <= record.ended_at + FAILOVER_WINDOW_S]
-
-
-def _successful_starts(cib: Cib) -> Iterator[tuple[int, str, str, bool]]:
-    """Yield (time, resource, node, whether it announces an IP address) for each successful start or promotion."""
-    for state in cib.root.iterfind("status/node_state"):
-        for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            for op in resource.iterfind("lrm_rsc_op"):
-                timestamp = op.get("last-rc-change") or ""
-                if op.get("operation") in ("start", "promote") and op.get("rc-code") == "0" and timestamp.isdecimal():
-                    announces_address = resource.get("type") in ADDRESS_AGENTS and op.get("operation") == "start"
-                    yield parse_digits(timestamp), resource.get("id") or "", state.get("uname") or "", announces_address
-
-
-def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, str, str, bool]]) -> list[str]:
-    """Return one line for each step of a failover, in order. Steps that did not happen are left out."""
-    began_at, ended_at = record.began_at, record.ended_at
-    later_starts = sorted(start for start in starts if ended_at <= start[0] and start[2] != record.target)
-    method = f"device {record.device}" if record.device != MANUAL_DEVICE else f"confirmed by hand: {record.reason}"
-    lines = [
-        HistoryEvent(began_at, record.target, f"lost or marked for fencing: {record.cause}").format_line(),
-        HistoryEvent(
-            began_at, record.target, f"+{0:>3} s  {record.action} asked of {record.executor or 'nobody'}"
-        ).format_line(),
-        HistoryEvent(
-            ended_at, record.target, f"+{ended_at - began_at:>3} s  fenced ({method}); no access from here on"
-        ).format_line(),
-    ]
-    for started_at, resource, node, announces_address in later_starts:
-        lines.append(HistoryEvent(started_at, node, f"+{started_at - began_at:>3} s  {resource} started").format_line())
-        if announces_address:
-            lines.append(
-                HistoryEvent(
-                    started_at, node, f"+{started_at - began_at:>3} s  virtual IP {resource} announced (ARP)"
-                ).format_line()
-            )
-    return lines
+from .history_timeline import show_failovers, show_timeline
+from .history_transitions import complete_input_numbers, diff_inputs, list_transitions, replay_transition
 
 
 def _failures(session: Session, args: list[str]) -> int:
     return session.run("crm_mon", "-1V", "-f", "--include=none,failures,failcounts,fencing")
-
-
-def _inputs_directory(session: Session) -> str:
-    """Return the directory in which this node saves the scheduler's inputs."""
-    path = config_file(session.call.environ)
-    try:
-        state_dir = raw_settings(path).get("state_dir") or STATE_DIR_DEFAULT
-    except FileNotFoundError:
-        state_dir = STATE_DIR_DEFAULT
-    except ValueError as error:
-        raise CommandFailed(Exit.CONFIG, f"{path}: {error}") from None
-    return os.path.join(str(state_dir), "pengine")
-
-
-def _saved_input_paths(session: Session) -> dict[int, str]:
-    """Return the paths of the saved scheduler inputs by their number, oldest first."""
-    directory = _inputs_directory(session)
-    try:
-        names = os.listdir(directory)
-    except FileNotFoundError:
-        names = []
-    paths = {int(match[1]): os.path.join(directory, name) for name in names if (match := _INPUT_FILE_NAME.match(name))}
-    return dict(sorted(paths.items(), key=lambda item: (os.stat(item[1]).st_mtime_ns, item[0])))
-
-
-def _transitions(session: Session, args: list[str]) -> int:
-    if len(args) > 1 or (args and not args[0].isdecimal()):
-        raise session.usage_error("history transitions [HOW-MANY]")
-    inputs = _saved_input_paths(session)
-    if not inputs:
-        session.info("this node has kept no inputs of the scheduler; the DC has them")
-    count = parse_digits(args[0]) if args else DEFAULT_TRANSITION_COUNT
-    for number, path in list(inputs.items())[-count:] if count else ():
-        timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(os.stat(path).st_mtime))
-        session.print_text(f"{number:>6}  {timestamp}  {path}")
-    return 0
-
-
-def _input_path(session: Session, number: str) -> str:
-    inputs = _saved_input_paths(session)
-    if not number.isdecimal() or parse_digits(number) not in inputs:
-        raise LanguageError(f"this node has no transition {number}", remedy="`history transitions` lists those it has")
-    return inputs[parse_digits(number)]
-
-
-def _transition(session: Session, args: list[str]) -> int:
-    if len(args) > 1:
-        raise session.usage_error("history transition [NUMBER]")
-    inputs = _saved_input_paths(session)
-    if not args and not inputs:
-        return session.error("this node has kept no inputs of the scheduler; the DC has them")
-    path = _input_path(session, args[0]) if args else list(inputs.values())[-1]
-    return session.run("crm_simulate", "-S", "-x", path)
-
-
-def _diff(session: Session, args: list[str]) -> int:
-    if len(args) != 2:
-        raise session.usage_error("history diff NUMBER NUMBER")
-    old_path, new_path = (_input_path(session, number) for number in args)
-    code, text, errors = session.run_captured("crm_diff", "--original", old_path, "--new", new_path)
-    session.call.out.write(text)
-    if code not in (0, 1):
-        return session.error(errors.strip() or f"crm_diff exited with code {code}")
-    if not text.strip():
-        session.info("both are the same")
-    return 0
-
-
-def _complete_input_numbers(session: Session, args: list[str]) -> Iterable[str]:
-    return [str(number) for number in _saved_input_paths(session)]
 
 
 def _complete_nodes_and_resources(session: Session, args: list[str]) -> Iterable[str]:
@@ -302,7 +28,7 @@ LEVEL = Level(
             usage="[NODE|RESOURCE ...]",
             summary="Operations and fencing of all nodes in order of time",
             example="history timeline vip",
-            run=_timeline,
+            run=show_timeline,
             complete=_complete_nodes_and_resources,
             aliases=("events",),
             details="The last operation of each kind on each node, the fencing history, and the steps of all recorded incidents.",
@@ -312,7 +38,7 @@ LEVEL = Level(
             usage="[NODE]",
             summary="Each failover step by step: lost, fenced, started, virtual IPs announced",
             example="history takeovers",
-            run=_show_failovers,
+            run=show_failovers,
             complete=completions.nodes,
             details="Times are in whole seconds; the DC's log has a line for each failover (`Failover from NODE`) with milliseconds.",
         ),
@@ -327,24 +53,24 @@ LEVEL = Level(
             usage="[HOW-MANY]",
             summary="List the transitions that this node computed, oldest first",
             example="history transitions 5",
-            run=_transitions,
+            run=list_transitions,
             aliases=("peinputs",),
         ),
         Command(
             name="transition",
             usage="[NUMBER]",
             summary="Replay a transition: what was to be done, and why",
-            run=_transition,
+            run=replay_transition,
             example="history transition 12",
-            complete=_complete_input_numbers,
+            complete=complete_input_numbers,
         ),
         Command(
             name="diff",
             usage="NUMBER NUMBER",
             summary="The difference between the inputs of two transitions",
             example="history diff 11 12",
-            run=_diff,
-            complete=_complete_input_numbers,
+            run=diff_inputs,
+            complete=complete_input_numbers,
         ),
     ),
 )
