@@ -36,6 +36,7 @@ import msgspec
 
 from quorate.arbiter_servers.core.locks import Lock
 from quorate.host.arbiters import tls
+from quorate.host.arbiters.connection_errors import format_connection_error
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.files.saved_text import NotText, secret_in
 
@@ -135,7 +136,7 @@ class _Gateway:
             except _EtcdError as error:
                 errors.append(f"{self.endpoint}: {error}")
             except (OSError, http.client.HTTPException, msgspec.DecodeError) as error:
-                errors.append(tls.format_connection_error(error, self.endpoint, authority="authority in [etcd]"))
+                errors.append(format_connection_error(error, self.endpoint, authority="authority in [etcd]"))
             self.close()
             self._endpoint_index += 1
         raise StoreError(f"etcd: {'; '.join(dict.fromkeys(errors))}", is_fatal=True)

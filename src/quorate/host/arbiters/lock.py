@@ -33,6 +33,7 @@ from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.values import INTEGER_MAX
 
 from . import Surroundings, tls
+from .connection_errors import format_connection_error
 from .http import HttpAnswer, HttpClient, HttpError
 from .server_addresses import LOOKUP_WAIT_SECONDS
 
@@ -148,7 +149,7 @@ class LeaseClient:
             return silent_answer(question, f"{origin}: no answer in {arbiter.timeout_ms} ms")
         except (OSError, UnicodeError) as error:  # an invalid host name raises UnicodeError
             tls.reload_authority(self._context, arbiter.options.get("server_ca", ""), error)
-            return silent_answer(question, tls.format_connection_error(error, origin))
+            return silent_answer(question, format_connection_error(error, origin))
         except HttpError as error:
             return silent_answer(question, str(error))
         finally:

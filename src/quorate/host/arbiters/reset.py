@@ -18,7 +18,8 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import say
 from quorate.model.words import LocalizedError
 
-from . import Surroundings, tls
+from . import Surroundings
+from .connection_errors import format_connection_error
 from .http import HttpError
 from .lock import LeaseClient, LockAnswer, decode_lock_answer, error_message
 
@@ -80,7 +81,7 @@ async def _request_reset(client: LeaseClient, arbiter: Arbiter, name: str, path:
     except TimeoutError:
         detail = f"{origin}: no answer in {arbiter.timeout_ms} ms"
     except (OSError, UnicodeError) as error:
-        detail = tls.format_connection_error(error, origin)
+        detail = format_connection_error(error, origin)
     except HttpError as error:
         detail = str(error)
     except msgspec.DecodeError:

@@ -26,6 +26,7 @@ from cryptography.x509.oid import NameOID
 from quorate.cli.quorate_arbiter import arbiter
 from quorate.host import clock
 from quorate.host.arbiters import tls
+from quorate.host.arbiters.connection_errors import format_connection_error
 from quorate.host.web.certificate import create_certificate
 from tests import REPO_ROOT
 
@@ -164,7 +165,7 @@ def test_a_certificate_from_the_future_is_blamed_on_the_clock(tmp_path: Path):
     (tmp_path / "server.key").write_text(pair.key)
     with pytest.raises(ssl.SSLCertVerificationError) as raised:
         _reaches(tls.client_context(str(tmp_path / "server.crt")), tmp_path)
-    message = tls.format_connection_error(raised.value, "locks")
+    message = format_connection_error(raised.value, "locks")
     assert "not yet valid" in message and "; correct this machine's clock" in message
 
 
