@@ -2,17 +2,15 @@
 
 The sockets are bound to no interface, so they outlive one that goes down or is recreated. The kernel names the
 interface of each frame after it has undone bonds, bridges and VLANs, and marks the frames of unknown VLANs as meant for
-another host. A filter in the kernel drops all that is not about a listened address or neighbour.
+another host. `packet_filter` has the kernel drop all that is not about a listened address or neighbour.
 
-Source: packet(7); "Linux Socket Filtering" in the kernel's documentation.
+Source: packet(7).
 """
 
 from __future__ import annotations
 
-import array
 import socket
-import struct
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 
 from quorate.core.addresses.interface import (
     AskNeighbour,
@@ -27,17 +25,12 @@ from quorate.model.addresses import network, packets
 
 from .local import LocalAddresses
 from .multicast import SolicitedNodeGroups
+from .packet_filter import attach_filter, ethertype_of
 from .rtnetlink import ARPHRD_ETHER
 
 _SOCKET_TYPE = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
 _FRAMES_PER_READ = 256  # about what a socket's buffer holds
 _FOR_THIS_HOST = (socket.PACKET_HOST, socket.PACKET_BROADCAST, socket.PACKET_MULTICAST)
-_SO_ATTACH_FILTER = 26
-_FILTERED_IPS_MAX = 100  # A longer filter may exceed net.core.optmem_max, so it then passes all ARP or NDP.
-_LOAD_WORD, _LOAD_BYTE, _JUMP_IF_EQUAL, _RETURN = 0x20, 0x30, 0x15, 0x06  # linux/bpf_common.h
-_Instruction = tuple[int, int, int, int]  # the code, the jumps if true and if false, and the operand
-_ACCEPT: _Instruction = (_RETURN, 0, 0, network.FRAME_MAX)
-_DROP: _Instruction = (_RETURN, 0, 0, 0)
 _NO_NEIGHBOURS = NeighbourFilter()
 
 
@@ -66,7 +59,7 @@ class PacketSender:
             frame = packets.probe_frame(interface.mac, packet.ip, source)
         if self._socket is None:
             self._socket = socket.socket(socket.AF_PACKET, _SOCKET_TYPE, 0)
-        self._socket.sendto(frame, (packet.nic, _ethertype(packet.ip)))
+        self._socket.sendto(frame, (packet.nic, ethertype_of(packet.ip)))
 
     def close(self) -> None:
         if self._socket is not None:
@@ -100,11 +93,11 @@ class PacketListener:
         if (listened, neighbours) == (self._listened, self._neighbours):
             return
         for ethertype in (network.ETHERTYPE_ARP, packets.ETHERTYPE_IPV6):
-            if any(_ethertype(ip) == ethertype for _, ip in listened):
+            if any(ethertype_of(ip) == ethertype for _, ip in listened):
                 if ethertype not in self._sockets:
                     self._sockets[ethertype] = socket.socket(socket.AF_PACKET, _SOCKET_TYPE, socket.htons(ethertype))
                     self._loop.add_reader(self._sockets[ethertype].fileno(), self._on_readable)
-                _attach_filter(self._sockets[ethertype], _filter_program(ethertype, listened, neighbours))
+                attach_filter(self._sockets[ethertype], ethertype, listened, neighbours)
             elif ethertype in self._sockets:
                 self._close_socket(ethertype)
         self._listened, self._neighbours = listened, neighbours
@@ -145,10 +138,6 @@ class PacketListener:
             self._loop.remove_reader(packet_socket.fileno())
 
 
-def _ethertype(ip: str) -> int:
-    return packets.ETHERTYPE_IPV6 if ":" in ip else network.ETHERTYPE_ARP
-
-
 def _incoming_frames(packet_socket: socket.socket) -> Iterator[tuple[str, bytes]]:
     for _ in range(_FRAMES_PER_READ):
         try:
@@ -157,57 +146,3 @@ def _incoming_frames(packet_socket: socket.socket) -> Iterator[tuple[str, bytes]
             return
         if packet_type in _FOR_THIS_HOST and hardware_type == ARPHRD_ETHER:
             yield nic, frame
-
-
-def _filter_program(
-    ethertype: int, listened: frozenset[tuple[str, str]], neighbours: NeighbourFilter
-) -> list[_Instruction]:
-    """Return a classic BPF program. For IPv6 it compares only the last four bytes, and `receive` compares the rest."""
-    words, neighbour_words = _last_words(ethertype, listened), _last_words(ethertype, neighbours.answers_from)
-    if ethertype == network.ETHERTYPE_ARP:
-        answers = list(_accept_if(packets.ARP_SENDER_AT, neighbour_words))
-        # The clients' requests for the address are usually dropped. Only a probe has the sender 0.0.0.0.
-        is_probe = [] if neighbours.requests_for else [(_JUMP_IF_EQUAL, 1, 0, 0), _DROP]
-        return [
-            (_LOAD_BYTE, 0, 0, packets.ARP_OPERATION_AT),
-            (_JUMP_IF_EQUAL, 0, len(answers), packets.ARP_REPLY),
-            *answers,
-            *_accept_if(packets.ARP_SENDER_AT, words),
-            *is_probe,
-            *_accept_if(packets.ARP_TARGET_AT, words),
-            _DROP,
-        ]
-    return [
-        (_LOAD_BYTE, 0, 0, packets.NEXT_HEADER_AT),
-        (_JUMP_IF_EQUAL, 0, 3, packets.PROTOCOL_ICMPV6),
-        (_LOAD_BYTE, 0, 0, packets.ICMPV6_AT),
-        (_JUMP_IF_EQUAL, 2, 0, packets.SOLICITATION),
-        (_JUMP_IF_EQUAL, 1, 0, packets.ADVERTISEMENT),
-        _DROP,
-        *_accept_if(packets.NDP_TARGET_AT + 12, words + neighbour_words),
-        *_accept_if(packets.IPV6_SOURCE_AT + 12, words),
-        _DROP,
-    ]
-
-
-def _last_words(ethertype: int, pairs: Iterable[tuple[str, str]]) -> list[int]:
-    family = socket.AF_INET if ethertype == network.ETHERTYPE_ARP else socket.AF_INET6
-    ips = {ip for _, ip in pairs if _ethertype(ip) == ethertype}
-    return sorted(int.from_bytes(socket.inet_pton(family, ip)[-4:], "big") for ip in ips)
-
-
-def _accept_if(offset: int, words: list[int]) -> Iterator[_Instruction]:
-    """Yield instructions that accept the frame if it has one of the words at the offset."""
-    if len(words) > _FILTERED_IPS_MAX:
-        yield _ACCEPT
-        return
-    yield _LOAD_WORD, 0, 0, offset
-    for word in words:
-        yield from ((_JUMP_IF_EQUAL, 0, 1, word), _ACCEPT)
-
-
-def _attach_filter(packet_socket: socket.socket, program: Iterable[_Instruction]) -> None:
-    instructions = [struct.pack("=HBBI", *instruction) for instruction in program]
-    code = array.array("B", b"".join(instructions))
-    description = struct.pack("HP", len(instructions), code.buffer_info()[0])  # struct sock_fprog
-    packet_socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, description)
