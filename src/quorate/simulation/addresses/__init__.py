@@ -1,1 +1,3 @@
-"""Virtual IPs in the simulator: the clients' networks (`lan`), and the driver of the real address table (`driver`)."""
+"""Virtual IPs in the simulator: the clients' networks (`lan`), each machine's addresses (`kernel`), and the driver of
+the real address table (`driver`).
+"""

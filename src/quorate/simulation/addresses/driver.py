@@ -1,6 +1,6 @@
-"""Drives the real address table of one simulated node, as `host/addresses` does, and simulates the kernel's addresses.
+"""Drives the real address table of one simulated node, as `host/addresses` does.
 
-The table lives in the manager's process: it hangs, dies and restarts with it. The kernel's addresses outlive it.
+The table lives in the manager's process: it hangs, dies and restarts with it. The addresses (`kernel`) outlive it.
 """
 
 from __future__ import annotations
@@ -20,10 +20,11 @@ from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.model.addresses.parameters import AddressParameterError, AddressParameters, parse_address_parameters
 from quorate.model.ids import MILLISECOND
 from quorate.model.return_codes import OCF_NOT_CONFIGURED
-from quorate.simulation.ground_truth import RunningService, SimulatedMachine, SimulatedProcess
+from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World
 
+from .kernel import SimulatedKernel
 from .lan import Lan, Lans, Nic
 
 _INBOX_MAX = 256  # the packets that the socket holds while the process hangs
@@ -61,6 +62,7 @@ class SimulatedAddressDriver:
 
     def __init__(self, node: AddressNode, cluster: AddressCluster) -> None:
         self._node, self._cluster, self._machine = node, cluster, node.machine
+        self._kernel = SimulatedKernel(node.machine, cluster.world, cluster.notify)
         self._run_id = node.manager_process.run_id
         self._planner = AddressPlanner(node.machine.name)
         self._table: AddressTable | None = None
@@ -197,10 +199,10 @@ class SimulatedAddressDriver:
             case addresses.AddAddress() if not self._nic(effect.parameters.ip).exists:
                 self._handle(addresses.ChangeFinished(change=effect, error="No such device"))
             case addresses.AddAddress():
-                self._add_address(effect)
+                self._kernel.add_address(effect.parameters.ip, effect.resource)
                 self._handle(addresses.ChangeFinished(change=effect))
             case addresses.RemoveAddress():
-                self._remove_address(effect.parameters.ip)
+                self._kernel.remove_address(effect.parameters.ip)
                 self._handle(addresses.ChangeFinished(change=effect))
             case addresses.SendPacket():
                 lan = self._cluster.lans.of(effect.ip)
@@ -231,26 +233,3 @@ class SimulatedAddressDriver:
         self._cluster.notify(lambda observer: observer.on_action_finished(self._machine.name, action, result.rc))
         execution_ms = (self._cluster.world.now - began_at) // MILLISECOND
         self._node.deliver(msgspec.structs.replace(result, started_at=self._node.wall_time, execution_ms=execution_ms))
-
-    # The kernel
-
-    def _add_address(self, effect: addresses.AddAddress) -> None:
-        machine, world, ip = self._machine, self._cluster.world, effect.parameters.ip
-        if ip not in machine.addresses:
-            machine.addresses[ip] = effect.resource
-            world.note(machine.name, f"adds {ip}")
-            machine.services[effect.resource] = RunningService(
-                started_at=world.now, agent="address", parameters={"ip": ip}
-            )
-            self._cluster.notify(lambda observer: observer.on_service_started(machine.name, effect.resource))
-
-    def _remove_address(self, ip: str) -> None:
-        machine = self._machine
-        resource = machine.addresses.pop(ip, None)
-        if resource is None:
-            return
-        self._cluster.world.note(machine.name, f"removes {ip}")
-        service = machine.services.get(resource)
-        if service is not None and service.parameters.get("ip") == ip:
-            del machine.services[resource]
-            self._cluster.notify(lambda observer: observer.on_service_stopped(machine.name, resource))
