@@ -13,6 +13,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, AgentSettings
+from quorate.host.agents.cluster_queries import ClusterQueries
 from quorate.model.cib.unit_context import UnitContext
 
 from .systemd_stand_in import Daemon, StandIn
@@ -38,7 +39,7 @@ class SystemdRig:
                 run_directory=self.place / "run",
                 system_bus=self.daemon.address,
                 systemd_directory=self.place / "units",
-                unit_context=lambda _: self.context,
+                cluster=ClusterQueries(unit_context=lambda _: self.context),
             )
             self.runner = AgentRunner(asyncio.get_running_loop(), self._answers.put_nowait, settings)
             await story(self)

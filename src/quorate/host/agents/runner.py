@@ -122,7 +122,7 @@ class AgentRunner:
         guard = service_event_guard or OptionalPartGuard("events")
         self.services = ServiceTracker(loop, settings.run_directory, self._on_service_event, guard)
         self._blocked_recoveries = BlockedRecoveries(
-            self.services.has_died, settings.can_fail_over, self._is_recovery_pointless
+            self.services.has_died, settings.cluster.can_fail_over, self._is_recovery_pointless
         )
         self._shutdown_detector = SystemShutdownDetector(loop)
         self._loop = loop
@@ -157,14 +157,14 @@ class AgentRunner:
             Inspections(loop, self._shared_environment),
             failure_fact_guard or OptionalPartGuard("incidents"),
             find_defaults=self._metadata.find_defaults,
-            find_directories=settings.needed_directories,
+            find_directories=settings.cluster.needed_directories,
             deliver=self._fence_sessions.on_exit,
             report_slow=deliver,
         )
         self._pending_reload_keys: set[str] = set()  # keys of reloads that wait for their agent's metadata
         self._secrets = ThreadedSecretStore(settings.secrets) if settings.secrets is not None else None
         self._secret_values = SecretValues(
-            loop, self._secrets, SecretExchange(settings.run_directory, settings.peers, settings.dc)
+            loop, self._secrets, SecretExchange(settings.run_directory, settings.cluster.peers, settings.cluster.dc)
         )
 
     def prepare(self) -> list[OrphanedAction]:
@@ -246,7 +246,7 @@ class AgentRunner:
             effect = msgspec.structs.replace(effect, parameters=self._secret_values.fill_in(effect))
             secrets = collect_secrets(effect.parameters, requested_effect.parameters)
             bundle_keys.update_bundle_key_file(
-                effect, self.settings.bundle_key_provider, run_directory=self.settings.run_directory
+                effect, self.settings.cluster.bundle_key_provider, run_directory=self.settings.run_directory
             )
             if agent_class == "systemd":
                 self._unit_actions.start(
@@ -307,8 +307,8 @@ class AgentRunner:
         A remote node knows no DC, and too little to decide. A service that is not watched may have died unnoticed.
         """
         settings = self.settings
-        may_stay = self.services.is_watched(service) or not settings.peers()
-        return may_stay and settings.dc() is not None and not settings.can_fail_over()
+        may_stay = self.services.is_watched(service) or not settings.cluster.peers()
+        return may_stay and settings.cluster.dc() is not None and not settings.cluster.can_fail_over()
 
     def _retry_later(
         self, effect: _Action, attempted_at: int, cause: TryAgain, retry: Callable[[_Action], None]

@@ -5,7 +5,6 @@ one machine.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Sequence
 from functools import cached_property
 from pathlib import Path
 
@@ -13,16 +12,15 @@ import msgspec
 
 from quorate.base.own_programs import command_directory, shipped_agents_directory
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, AgentDirectories
-from quorate.model.cib.unit_context import UnitContext
 
-from .bundle_keys import KeyProvider
+from .cluster_queries import ClusterQueries
 
 FENCE_PATH_VARIABLE = "QUORATE_FENCE_PATH"
 FENCE_DIRECTORIES = ("/usr/sbin",)
 
 
 class AgentSettings(msgspec.Struct, frozen=True, kw_only=True, dict=True):
-    """Where agents are found, and the environment in which they run."""
+    """Where agents are found, the environment in which they run, and what their runner may ask the cluster."""
 
     run_directory: Path  # This node's run directory, which also holds the list of running actions.
     ocf_root: Path = Path(OCF_ROOT)
@@ -36,13 +34,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     variables: dict[str, str] = msgspec.field(default_factory=dict)  # Added to every agent's environment.
     fence_variables: dict[str, str] = msgspec.field(default_factory=dict)  # Added for fence agents only.
     secrets: Path | None = None  # The directory of the values that appear as lrm:// in the CIB.
-    peers: Callable[[], Collection[str]] = tuple  # Returns the other members, which send their secrets to this node.
-    dc: Callable[[], str | None] = lambda: None  # Returns the name of the DC.
-    can_fail_over: Callable[[], bool] = lambda: False  # Returns whether the others could fence this node and go on.
-    # Returns where the cluster mounts the file systems that a resource depends on.
-    needed_directories: Callable[[str], Sequence[str]] = lambda resource: ()
-    unit_context: Callable[[str], UnitContext] = lambda resource: UnitContext()
-    bundle_key_provider: KeyProvider | None = None  # Returns the key for the connection to a bundle's container.
+    cluster: ClusterQueries = ClusterQueries()
     # Agents are searched for in a thread, as an event loop needs it. The search may then raise TryAgain.
     searches_in_thread: bool = False
     system_bus: str | None = None  # The D-Bus address for systemd, or None for the default.

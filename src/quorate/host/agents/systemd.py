@@ -164,7 +164,7 @@ class UnitOperation(SystemdUnit):
             return self._missing_result()
         if state.is_stopped:
             return OCF_NOT_RUNNING, self._format_stop_reason(state), False
-        context = partial(self._systemd.settings.unit_context, self._action.resource)
+        context = partial(self._systemd.settings.cluster.unit_context, self._action.resource)
         if await self._systemd.overrides.write_for_running_unit(self, state, lambda: context().is_managed):
             self._systemd.reload_daemon_later(self)
         return OCF_OK, "", False
@@ -174,7 +174,7 @@ class UnitOperation(SystemdUnit):
         if operation in self._awaited_operations:
             return
         self._awaited_operations.add(operation)
-        context = self._systemd.settings.unit_context(self._action.resource)
+        context = self._systemd.settings.cluster.unit_context(self._action.resource)
         timeout_ms = context.stop_timeout_ms if operation == "stop" else context.start_timeout_ms
         deadline = asyncio.get_running_loop().time() + timeout_ms / 1000
         self.timeout.reschedule(max(deadline, self.timeout.when() or 0))

@@ -132,7 +132,7 @@ class UnitActions:
 
     async def _needs_pause(self, effect: fx.RunAgent, operation: UnitOperation) -> bool:
         assert operation.state is not None
-        has_dependents = self._systemd.settings.unit_context(effect.resource).has_dependents
+        has_dependents = self._systemd.settings.cluster.unit_context(effect.resource).has_dependents
         return has_dependents and not await operation.is_ready_when_active(operation.state)
 
     async def _pause_for_dependents(self, effect: fx.RunAgent, operation: UnitOperation) -> tuple[int, str]:

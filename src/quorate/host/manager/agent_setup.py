@@ -9,6 +9,7 @@ from quorate.core import effects, events
 from quorate.core.manager import Manager
 from quorate.core.quorum.conditions import Presence
 from quorate.host import places
+from quorate.host.agents.cluster_queries import ClusterQueries
 from quorate.host.agents.commands import link_commands
 from quorate.host.arbiters import server_addresses
 from quorate.host.event_loop.optional_parts import OptionalPartGuards
@@ -63,12 +64,16 @@ def agent_runner_factory(
         variables=variables,
         secrets=paths.secrets_dir,
         fence_variables={"QUORATE_ARBITER_ADDRESSES": str(paths.state_dir / server_addresses.DIRECTORY)},
-        peers=list_peers,
-        can_fail_over=manager.can_fail_over,
-        dc=lambda: manager.situation.dc,
-        needed_directories=lambda resource: find_needed_directories(manager.state.cib, resource, local_settings.node),
-        unit_context=lambda resource: find_unit_context(manager.state.cib, resource),
-        bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
+        cluster=ClusterQueries(
+            peers=list_peers,
+            can_fail_over=manager.can_fail_over,
+            dc=lambda: manager.situation.dc,
+            needed_directories=lambda resource: find_needed_directories(
+                manager.state.cib, resource, local_settings.node
+            ),
+            unit_context=lambda resource: find_unit_context(manager.state.cib, resource),
+            bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
+        ),
     )
 
     def make_runner(

@@ -33,6 +33,7 @@ from quorate.core.remotes.hosts import parse_port
 from quorate.core.remotes.node import AllowDaemonExit, RemoteOutput, SendToHost
 from quorate.host import clock, places, run_reserve
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
+from quorate.host.agents.cluster_queries import ClusterQueries
 from quorate.host.agents.commands import link_commands
 from quorate.host.event_loop.disk_threads import WriteQueue, read_in_thread
 from quorate.host.event_loop.optional_parts import OptionalPartGuards
@@ -89,7 +90,9 @@ class RemoteNodeDaemon:
             command_directory=link_commands(run_dir),
             variables=variables,
             secrets=self._secrets.directory,
-            bundle_key_provider=lambda container, node: self._secrets.get(container, bundle_keys.SECRET),
+            cluster=ClusterQueries(
+                bundle_key_provider=lambda container, node: self._secrets.get(container, bundle_keys.SECRET)
+            ),
         )
         self._guards = OptionalPartGuards(asyncio.get_running_loop())
         self._guards.on_fault = lambda part, error, _: log.write(

@@ -15,6 +15,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, secret_values
+from quorate.host.agents.cluster_queries import ClusterQueries
 from quorate.host.secrets import SecretStore
 from quorate.host.state import secret_exchange
 from quorate.model.ids import SECOND
@@ -116,7 +117,9 @@ def test_a_waiting_action_can_be_killed(secretive: AgentRig) -> None:
 def test_a_start_that_has_waited_is_refused_if_the_node_may_no_longer_start_services(
     secretive: AgentRig, dc: str
 ) -> None:
-    secretive.settings = msgspec.structs.replace(secretive.settings, peers=lambda: ("n2",), dc=lambda: dc)
+    secretive.settings = msgspec.structs.replace(
+        secretive.settings, cluster=ClusterQueries(peers=lambda: ("n2",), dc=lambda: dc)
+    )
     secretive.ocf("echo ran")
     refusal = ev.AgentExited(key="k", rc=99, is_refused=True)
 
@@ -163,7 +166,7 @@ DEVICE_CHECK = fx.RunFenceAgent(
 @pytest.fixture
 def joining(secretive: AgentRig) -> AgentRig:
     """Return a node that has not received the secrets of n2 yet."""
-    secretive.settings = msgspec.structs.replace(secretive.settings, peers=lambda: ("n2",))
+    secretive.settings = msgspec.structs.replace(secretive.settings, cluster=ClusterQueries(peers=lambda: ("n2",)))
     secretive.ocf('test "$OCF_RESKEY_late" = here')
     secretive.fence("grep -q late=here")
     return secretive
@@ -245,7 +248,8 @@ def test_starts_and_fencings_wait_on_the_newcomer_alone(
         store_late_secret(joining, version=2_000)
         secret_exchange.write_senders(joining.settings.run_directory, ["n2"])
 
-    joining.settings = msgspec.structs.replace(joining.settings, dc=lambda: dc)
+    cluster = msgspec.structs.replace(joining.settings.cluster, dc=lambda: dc)
+    joining.settings = msgspec.structs.replace(joining.settings, cluster=cluster)
     store_late_secret(joining, "old" if waits else "here")
     assert joining.exited(action, after=receive).rc == 0
 
@@ -254,7 +258,8 @@ def test_a_fencing_uses_the_stored_value_if_no_other_arrives(
     joining: AgentRig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(secret_values, "FENCING_WAIT_SECONDS", 0.01)
-    joining.settings = msgspec.structs.replace(joining.settings, dc=lambda: "n2")
+    cluster = msgspec.structs.replace(joining.settings.cluster, dc=lambda: "n2")
+    joining.settings = msgspec.structs.replace(joining.settings, cluster=cluster)
     store_late_secret(joining)
     assert joining.exited(FENCING).rc == 0
 

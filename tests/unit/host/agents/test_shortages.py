@@ -15,6 +15,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host import clock
 from quorate.host.agents import AgentRunner, blocked_recoveries
+from quorate.host.agents.cluster_queries import ClusterQueries
 from quorate.host.services.lifecycle import ServiceTracker
 from quorate.model.ids import MILLISECOND
 
@@ -78,7 +79,7 @@ def test_a_fence_agent_does_not_begin_after_its_turn(rig: AgentRig, end_shortage
 
 @pytest.mark.parametrize(("has_died", "can_fail_over"), [(False, True), (True, False), (True, True)])
 def test_only_a_dead_service_that_can_fail_over_ends_the_wait(rig, end_shortage, monkeypatch, has_died, can_fail_over):
-    rig.settings = msgspec.structs.replace(rig.settings, can_fail_over=lambda: can_fail_over)
+    rig.settings = msgspec.structs.replace(rig.settings, cluster=ClusterQueries(can_fail_over=lambda: can_fail_over))
     monkeypatch.setattr(blocked_recoveries, "PATIENCE_NS", 0)
     monkeypatch.setattr(ServiceTracker, "has_died", lambda _, service: has_died and service == agent().resource)
     other_actions = [
@@ -93,7 +94,7 @@ def test_only_a_dead_service_that_can_fail_over_ends_the_wait(rig, end_shortage,
 def test_a_service_that_was_left_dead_fails_no_stop_in_a_later_shortage(rig, monkeypatch):
     monkeypatch.setattr(blocked_recoveries, "PATIENCE_NS", 0)
     monkeypatch.setattr(ServiceTracker, "has_died", lambda *_: True)
-    rig.settings = msgspec.structs.replace(rig.settings, can_fail_over=lambda: True)
+    rig.settings = msgspec.structs.replace(rig.settings, cluster=ClusterQueries(can_fail_over=lambda: True))
     rig.ocf("echo ran")
     shortage = TryAgain("no process")
     shortage.__cause__ = OSError(errno.EAGAIN, "no process")
@@ -124,9 +125,11 @@ def test_a_monitor_is_inconclusive_if_its_failure_would_recover_nothing(rig, mon
 
     rig.settings = msgspec.structs.replace(
         rig.settings,
-        dc=lambda: None if case == "remote" else "n1",
-        peers=lambda: ["n2"] if case.endswith("watched") else [],
-        can_fail_over=lambda: case == "can fail over",
+        cluster=ClusterQueries(
+            dc=lambda: None if case == "remote" else "n1",
+            peers=lambda: ["n2"] if case.endswith("watched") else [],
+            can_fail_over=lambda: case == "can fail over",
+        ),
     )
     monkeypatch.setattr(ServiceTracker, "has_died", lambda *_: case == "dead")
     monkeypatch.setattr(ServiceTracker, "is_watched", lambda *_: case == "watched")

@@ -24,6 +24,7 @@ from dbus_fast.service import ServiceInterface, dbus_property, method
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, AgentSettings, unit_overrides, unit_queries
+from quorate.host.agents.cluster_queries import ClusterQueries
 from quorate.host.agents.systemd_bus import SERVICE_INTERFACE, NoSystemdReply, SystemdBus, SystemdError
 from quorate.model.cib.unit_context import UnitContext
 from tests.waiting import PATIENCE_SECONDS, growing
@@ -150,7 +151,7 @@ class SystemdRig:
                 run_directory=self.place / "run",
                 system_bus=self.address,
                 systemd_directory=self.place / "units",
-                unit_context=lambda _: UnitContext(has_dependents=False),
+                cluster=ClusterQueries(unit_context=lambda _: UnitContext(has_dependents=False)),
             )
             runner = AgentRunner(asyncio.get_running_loop(), got.put_nowait, settings)
             answers = []
