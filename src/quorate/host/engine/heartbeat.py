@@ -60,7 +60,7 @@ from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import LANGUAGES, table
 
-from . import parts
+from . import fragments
 from . import process as engine_process
 from .adapters import Link, LinkError
 from .adapters.udp import UdpLink
@@ -135,8 +135,7 @@ class EngineProcess:
         self._reported_key_state: group.KeyState | None = None
         self._timers = Timers()
         self._events: list[interface.Event] = []
-        # reassembles fragmented packets; `parts` is the fragmentation module
-        self._assembler = parts.PacketReassembler()
+        self._assembler = fragments.PacketReassembler()
         # the second of the last report, by (code, peer, link number)
         self._problem_reported_at: dict[tuple[str, NodeId | None, int], int] = {}
         self._iteration_began_at = 0
@@ -213,7 +212,7 @@ class EngineProcess:
             self._on_link_failed(link, str(error.strerror), now)
             return
         for datagram, source in datagrams:
-            if datagram[:1] != parts.FRAGMENT_MAGIC:
+            if datagram[:1] != fragments.FRAGMENT_MAGIC:
                 self._on_datagram(link, datagram, source, now)
             elif (packet := self._reassemble(link, datagram, source, now)) is not None:
                 self._on_datagram(link, packet, source, now)
@@ -230,7 +229,7 @@ class EngineProcess:
 
         def is_expected(incarnation_suffix: int, sequence: int) -> bool:
             incarnation = self._replay_guard.admitted_incarnation(sender)
-            if incarnation is None or not parts.matches_incarnation(incarnation, incarnation_suffix):
+            if incarnation is None or not fragments.matches_incarnation(incarnation, incarnation_suffix):
                 return False
             return not self._replay_guard.is_replay(sender, link.number, incarnation, sequence)
 
@@ -429,7 +428,7 @@ class EngineProcess:
         for link in adapters:
             sealed = self._cipher.seal(link_config.number, body, effect.version, key_epoch)
             datagram_bytes = effect.datagram_bytes or (link_config.mtu_bytes if may_fragment else len(sealed))
-            cause = link.send(peers, parts.split_packet(sealed, datagram_bytes), int(effect.priority))
+            cause = link.send(peers, fragments.split_packet(sealed, datagram_bytes), int(effect.priority))
             if cause is not None and link.kind == "serial":
                 self._on_link_failed(link, cause, now)
             elif cause is not None:

@@ -31,7 +31,7 @@ from quorate.model.encoding.decoding import decoded
 MAGIC: Final = 0x51  # "Q"
 VERSION_OLDEST: Final = 1
 VERSION_NEWEST: Final = 2
-# From this version on, a packet may exceed the MTU, and is then sent in fragments (host/engine/parts.py).
+# From this version on, a packet may exceed the MTU, and is then sent in fragments (host/engine/fragments.py).
 LARGE_BLOCKS_MIN_VERSION: Final = 2
 # The limit for the body. Control packets of many nodes may exceed an Ethernet frame, and IP then fragments them.
 PACKET_BYTES_MAX: Final = 8192

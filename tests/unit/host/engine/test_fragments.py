@@ -7,7 +7,7 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.host.engine.parts import (
+from quorate.host.engine.fragments import (
     BUFFERED_BYTES_MAX,
     INCOMPLETE_PACKETS_MAX,
     REASSEMBLY_TIMEOUT_NS,
