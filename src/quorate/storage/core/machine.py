@@ -113,6 +113,11 @@ class VolumeExport:
     def state(self) -> ExportState:
         return self.kernel_state.state
 
+    @property
+    def _is_retrying(self) -> bool:
+        """Whether a step has failed since the goal was set, or since the export last attached."""
+        return self._retry_delay_ns > RETRY_NS
+
     def handle(self, event: Event, now: int) -> list[Effect]:
         if now - self._last_event_at > STALL_NS:
             self._on_stall(now - self._last_event_at, now)
@@ -135,9 +140,7 @@ class VolumeExport:
 
     def _on_agent_request(self, event: AgentRequest) -> None:
         if event.action == "monitor":
-            code, reason = monitor_result(
-                self.kernel_state, self.goal, self.fault, is_attached=self._retry_delay_ns == RETRY_NS
-            )
+            code, reason = monitor_result(self.kernel_state, self.goal, self.fault, is_retrying=self._is_retrying)
             self._effects.append(AgentAnswer(request_number=event.request_number, code=code, reason=reason))
             return
         goal = self._goal_after(event)
@@ -311,7 +314,7 @@ class VolumeExport:
                 Goal(GoalKind.REMOTE, self.kernel_state.session_node) if is_forwarding else Goal(GoalKind.HOLD),
                 None,
             )
-        if self._retry_delay_ns == RETRY_NS and not is_owner_search:
+        if not self._is_retrying and not is_owner_search:
             self._effects.append(LogLine(severity="warning", text=reason))
         keeps_agent_waiting = (
             self._pending_action is not None

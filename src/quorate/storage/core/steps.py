@@ -212,10 +212,8 @@ def is_action_complete(action: str, own_node: str, goal: Goal, kernel_state: Ker
     return kernel_state.is_closed
 
 
-def monitor_result(kernel_state: KernelState, goal: Goal, fault: str, *, is_attached: bool) -> tuple[int, str]:
-    """Return a monitor's exit code and reason. `is_attached` is False if connecting to the owner has been failing for a
-    while.
-    """
+def monitor_result(kernel_state: KernelState, goal: Goal, fault: str, *, is_retrying: bool) -> tuple[int, str]:
+    """Return a monitor's exit code and reason. `is_retrying` says that a step towards the goal has failed."""
     if not kernel_state.exists:
         return ExitCode.NOT_RUNNING, ""
     if fault:
@@ -224,7 +222,7 @@ def monitor_result(kernel_state: KernelState, goal: Goal, fault: str, *, is_atta
         return ExitCode.PROMOTED, ""
     if goal.kind is GoalKind.LOCAL:
         return ExitCode.FAILED_PROMOTED, "the volume is not served"
-    if goal.kind is GoalKind.REMOTE and not is_attached and kernel_state.state is not ExportState.REMOTE:
+    if goal.kind is GoalKind.REMOTE and is_retrying and kernel_state.state is not ExportState.REMOTE:
         return (
             ExitCode.DEGRADED,
             f"there is no way to the volume on {goal.owner}: look at the network between the controllers",
