@@ -1,4 +1,7 @@
-"""The part of the first two rules that applies to every kind of order: two planned actions keep their sequence."""
+"""Checks that two planned actions keep the sequence that an order of any kind, or an ordered clone, gives them.
+
+A start or promotion that comes too early breaks `Rule.NEEDS`, and a stop or demotion `Rule.DEPENDENTS`.
+"""
 
 from __future__ import annotations
 
