@@ -180,9 +180,10 @@ class LoggedRequests:
             verdict = overlap_changes.judge_overlap_change(self._cluster, change)
             if isinstance(verdict, changes.ChangeRefusal):
                 return [self._open_requests.close(key, rc=verdict.rc, message=verdict.message)]
-            if verdict and (degraded := self._cluster.log.degraded_members):
+            forbids_overlap = verdict is overlap_changes.OverlapEffect.FORBIDS
+            if forbids_overlap and (degraded := self._cluster.log.degraded_members):
                 return [self._close_for_disks(key, open_request, degraded)]
-            open_request.forbids_overlap = verdict
+            open_request.forbids_overlap = forbids_overlap
             open_request.entry = change  # It stays unforced, so that it is judged again if the log loses it.
             entry = msgspec.structs.replace(change, forced=True) if open_request.is_repair else change
             if open_request.is_provisional:

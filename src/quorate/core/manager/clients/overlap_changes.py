@@ -1,5 +1,9 @@
 """Decides whether a change may withdraw a service's permission to run without quorum.
 
+A service with `overlap=harmless` may run on a node that the others count as stopped. So may one with
+`requires=nothing`, where nodes self-fence. These services are *exempt*: nobody fences a node for them. A change
+withdraws the exemption if it deletes such a service, or has it need fencing again.
+
 A node that misses such a change keeps its copy running, or starts one, and no watchdog resets it for that. So every
 absent node must be confirmed off. A change is judged by its effect on a copy of the CIB, whichever tool has sent it.
 
@@ -7,6 +11,8 @@ Source: docs/decisions/0760-nodes-that-stay-away.md.
 """
 
 from __future__ import annotations
+
+import enum
 
 from quorate.core.access.changes import ChangeRefusal
 from quorate.core.quorum.conditions import Presence
@@ -26,24 +32,33 @@ from ..provisional_changes import is_cluster_without_data
 from .fencing_repairs import try_change
 
 
-def judge_overlap_change(cluster: ClusterView, change: entries.Change) -> bool | ChangeRefusal:
-    """Return whether the change forbids an overlap that was allowed, or a refusal if a node would miss that."""
+class OverlapEffect(enum.Enum):
+    """What an accepted change does to the exempt services."""
+
+    NONE = enum.auto()  # Each one stays exempt, or is deleted.
+    FORBIDS = enum.auto()  # One may no longer run twice, so the change is complete only when every member has it.
+
+
+def judge_overlap_change(cluster: ClusterView, change: entries.Change) -> OverlapEffect | ChangeRefusal:
+    """Return the change's effect, or a refusal if it withdraws an exemption and an absent node would miss that."""
     state = cluster.state
     if change.changes_only_status or not (exempt_ids := _find_exempt_ids(cluster, state.cib)):
-        return False
+        return OverlapEffect.NONE
     after = state.cib.copy()
     if isinstance(outcome := try_change(after, change), ChangeRefusal):
         return outcome
     withdrawn_ids = exempt_ids - _find_exempt_ids(cluster, after)
     if not withdrawn_ids:
-        return False
+        return OverlapEffect.NONE
     nodes = find_unconfirmed_nodes(state, cluster.electorate, cluster.wall_time)
     is_deletion = all(resolved(after).find(resource) is None for resource in withdrawn_ids)
     if is_deletion and is_cluster_without_data(cluster) and is_free_of_data(after) and _demands_power_off(cluster):
-        return False
+        return OverlapEffect.NONE
     if is_deletion:  # The service could be created again without the attribute, beside a copy that has never stopped.
         nodes = [name for name in nodes if state.presence(name) not in (Presence.DOWN, Presence.LEFT)]
-    return ChangeRefusal(RC_UNSAFE, say("refusals.overlap-remains", node=nodes[0])) if nodes else not is_deletion
+    if nodes:
+        return ChangeRefusal(RC_UNSAFE, say("refusals.overlap-remains", node=nodes[0]))
+    return OverlapEffect.NONE if is_deletion else OverlapEffect.FORBIDS
 
 
 def _demands_power_off(cluster: ClusterView) -> bool:
