@@ -12,10 +12,10 @@ import msgspec
 
 from quorate.core.lost_nodes.forecast import StepKind
 from quorate.model.fencing.advice import ways_to_fence
-from quorate.model.sentences import Field, Sentence
 
 from .facts import DoctorFacts, SplitBrainProtection, node_promises
-from .findings import CONFIGURATION_LOCATION, Finding, Severity
+from .finding_subjects import Scope, is_fencing_without_effect, scope_of, unreachable_target
+from .findings import Finding, Severity
 from .takeovers import Obstacle, Takeover
 
 
@@ -97,16 +97,6 @@ CODES = frozenset(
 ).union(_BY_ARBITER, _BY_STORE, _CAUSES_OF_OUTAGE, *_CAUSES.values(), [_NO_TICKET_CODE])
 
 
-class _Scope(msgspec.Struct, frozen=True, kw_only=True):
-    """The resources and nodes that the location of a finding names."""
-
-    ids: frozenset[str] = frozenset()
-    nodes: frozenset[str] = frozenset()
-
-    def concerns(self, ids: Collection[str]) -> bool:
-        return not self.ids or not self.ids.isdisjoint(ids)
-
-
 class GapFinder:
     """Picks the gaps of a service from the doctor's findings.
 
@@ -122,7 +112,7 @@ class GapFinder:
         accepted_findings: Collection[Finding],
     ) -> None:
         self._facts, self._protection, self._accepted_findings = facts, protection, accepted_findings
-        self._findings = [(finding, self._scope_of(finding)) for finding in (*open_findings, *accepted_findings)]
+        self._findings = [(finding, scope_of(finding, facts)) for finding in (*open_findings, *accepted_findings)]
         self._relies_on_watchdogs = protection.has_promises or protection.watchdog_wait_ms > 0
         status = facts.present_status
         self._online_count = sum(node.has_manager for node in status.nodes) if status is not None else 0
@@ -135,11 +125,11 @@ class GapFinder:
         for finding, scope in self._findings:
             if finding.code in _TWICE_ONLY_IF_UNSAFE and finding.severity < Severity.UNSAFE:
                 continue
-            if _unreachable_target(finding) or (finding.code == "watchdog-missing" and not self._relies_on_watchdogs):
+            if unreachable_target(finding) or (finding.code == "watchdog-missing" and not self._relies_on_watchdogs):
                 continue
             is_about_lock = finding.code.startswith("lock-")  # It names the lock, and not what that protects.
             is_concerned = finding.code in _TWICE_BY_RESOURCE and (is_about_lock or scope.concerns(own_ids))
-            if is_concerned or finding.code in _TWICE_FOR_ALL or _is_fencing_without_effect(finding):
+            if is_concerned or finding.code in _TWICE_FOR_ALL or is_fencing_without_effect(finding):
                 yield Gap(Effect.TWICE, finding)
 
     def find_gaps(self, needed_ids: Collection[str], takeover: Takeover | None, *, uses_store: bool) -> Iterator[Gap]:
@@ -153,7 +143,7 @@ class GapFinder:
                 yield Gap(effect, finding)
 
     def _effect_of(
-        self, finding: Finding, scope: _Scope, needed_ids: Collection[str], takeover: Takeover | None
+        self, finding: Finding, scope: Scope, needed_ids: Collection[str], takeover: Takeover | None
     ) -> Effect | None:
         code = finding.code
         if code in _BY_RESOURCE:
@@ -180,7 +170,7 @@ class GapFinder:
             return None if not is_survivor else Effect.BLOCKS if self._online_count <= 2 else Effect.DOUBT
         return Effect.DOUBT if code in _DOUBT_IF_UNSAFE and finding.severity >= Severity.UNSAFE else None
 
-    def _effect_on_fencing(self, finding: Finding, scope: _Scope, takeover: Takeover) -> Effect | None:
+    def _effect_on_fencing(self, finding: Finding, scope: Scope, takeover: Takeover) -> Effect | None:
         facts, node = self._facts, takeover.lost_node
         if not takeover.waits_for_proof or takeover.last_step is StepKind.PROMISE or facts.cib is None:
             return None
@@ -192,7 +182,7 @@ class GapFinder:
             if not scope.ids or (scope.nodes or {facts.settings.node}) == {node}:
                 return None
             is_certain = finding.code == "failover-lacks" and len(ways) == 1 and self._online_count <= 2
-        elif target := _unreachable_target(finding):
+        elif target := unreachable_target(finding):
             if target != node:
                 return None
             is_certain = len(ways) == 1 and self._online_count <= 2
@@ -203,39 +193,3 @@ class GapFinder:
         ):
             return Effect.CAVEAT if effect is Effect.DOUBT else None  # The node's promise stands in for the device.
         return Effect.BLOCKS if is_certain else effect
-
-    def _scope_of(self, finding: Finding) -> _Scope:
-        place: Field = finding.location
-        nodes: frozenset[str] = frozenset()
-        if isinstance(place, Sentence) and place.code == "doctor.place-on-node":
-            nodes = _names_in(place.fields["node"])
-            place = place.fields["place"]
-        if isinstance(place, Sentence):
-            if place.code == "flaws.at" and place.fields["place"] == CONFIGURATION_LOCATION:
-                return _Scope(ids=_names_in(place.fields["problem"]), nodes=nodes)
-            ids = _names_in(place.fields["names"]) if place.code == "doctor.services" else frozenset()
-            return _Scope(ids=ids, nodes=_names_in(place.fields["nodes"]) if place.code == "doctor.nodes" else nodes)
-        facts = self._facts
-        if any(node.name == place for node in facts.settings.nodes):
-            return _Scope(nodes=nodes or _names_in(place))
-        is_id = isinstance(place, str) and facts.cib is not None and facts.cib.find_id(place) is not None
-        return _Scope(ids=_names_in(place) if is_id else frozenset(), nodes=nodes)
-
-
-def _unreachable_target(finding: Finding) -> str:
-    """Return the node to be fenced, if the finding says that another one cannot reach a device. That confirms nothing."""
-    problem = finding.problem
-    if isinstance(problem, Sentence) and problem.code.startswith("manager.device-unreachable"):
-        return str(problem.fields["target"])
-    return ""
-
-
-def _is_fencing_without_effect(finding: Finding) -> bool:
-    """Return whether the finding says that a device's success counts as a fencing, although it stops no node."""
-    advice = finding.problem.fields.get("text") if isinstance(finding.problem, Sentence) else None
-    return isinstance(advice, Sentence) and advice.code == "devices.mapped-action"
-
-
-def _names_in(field: Field) -> frozenset[str]:
-    """Return the names in a field of a message, without the numbers of clone instances."""
-    return frozenset(str(name).partition(":")[0] for name in (field if isinstance(field, tuple | list) else (field,)))
