@@ -76,6 +76,8 @@ def _switch(settings: Settings, boot_id: str) -> list[str]:
         resets.check_watchdog_can_be_disarmed(running_sbd.watchdog_device, ROOT)
         _check_watchdog_can_fence(settings, cib or earlier_cib, has_disks=bool(running_sbd.devices))
     _check_readiness(settings)
+    if has_systemd():
+        unit_ties.find_ties(ROOT)  # Refuses a file that it cannot copy, before anything is stopped.
     if cib is not None:
         resets.check_no_arbiter_on_sbd_disk(settings)
         _copy_configuration(settings, cib, boot_id)
