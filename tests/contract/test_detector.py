@@ -52,7 +52,7 @@ class Scene:
         )
 
     def argv(self, *more: str) -> list[str]:
-        return [sys.executable, "-m", "quorate.command", "detect", "--config", str(self.file), *more]
+        return [sys.executable, "-m", "quorate.cli.main", "detect", "--config", str(self.file), *more]
 
     def detect(self, *more: str) -> subprocess.CompletedProcess[str]:
         result = self.network.run("watcher", *self.argv(*more), check=False)
