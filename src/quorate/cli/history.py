@@ -41,7 +41,7 @@ from quorate.tools.cluster.drills import read_drill_record as read_drills
 from quorate.tools.cluster.peer_requests import ask_peers
 from quorate.tools.command_line.staging import (
     CONFIG_HELP,
-    ask_confirmation,
+    exit_code_unless_confirmed,
     print_document,
     print_lines,
     show_change,
@@ -315,10 +315,8 @@ def restore(
             return 0
         planned_actions = restore_module.preview_actions(staged_change.new_cib, source.invocation.now())
         show_change(staged_change.diff_lines, planned_actions)
-        if dry_run:
-            return 0
-        if not yes and not ask_confirmation():
-            return 1
+        if (exit_code := exit_code_unless_confirmed(dry_run=dry_run, yes=yes)) is not None:
+            return exit_code
         _commit(source, staged_change.patch)
     except CibError as error:
         raise CommandFailed(Exit.DATAERR, f"{selector} cannot be read: {error}") from None

@@ -22,13 +22,12 @@ from quorate.storage.commands import access, disks, layout, renaming, volumes
 from quorate.storage.commands.arguments import parse_volumes, refusal_error
 from quorate.storage.commands.create import check_volume_names
 from quorate.storage.commands.devices import LocalDevices
+from quorate.storage.commands.preview import show_staged_change
 from quorate.storage.commands.removal import remove_resources, with_dependents
 from quorate.storage.commands.steps import find_set_state, require_local_set, run_steps
 from quorate.tools.backends import Backend, open_backend
-from quorate.tools.command_line.staging import print_lines, show_change
+from quorate.tools.command_line.staging import print_lines
 from quorate.tools.failure import CommandFailed
-from quorate.tools.history.difference import format_difference
-from quorate.tools.history.restore import preview_actions
 from quorate.tools.invocation import Invocation, invocation_from_process
 from quorate.tools.monitor.storage_sets import StorageSetState
 from quorate.tools.shell.session import Session
@@ -205,9 +204,7 @@ def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
             for line in volumes.iscsi_export_definition(state, new_volume, sibling_export, nodes):
                 staged_cib.create(line)
             final_notes = f"Clients find the volume at both controllers as {state.storage_set.name}-{iscsi_name(new_volume.name)}."
-        show_change(
-            format_difference(staged_cib.original, staged_cib.cib), preview_actions(staged_cib.cib, invocation.now())
-        )
+        show_staged_change(invocation, staged_cib)
         return run_steps(steps, [final_notes], dry_run=dry_run, yes=yes, commit=commit)
     finally:
         session.close()

@@ -22,10 +22,8 @@ from quorate.model.messages import peer_requests
 from quorate.model.secrets import MARK, SUPERSEDED, Secret
 from quorate.model.text.patterns import lazy_pattern
 from quorate.tools.cluster.peer_requests import ask_peers, store_secret
-from quorate.tools.command_line.staging import ask_confirmation, print_lines, show_change
+from quorate.tools.command_line.staging import exit_code_unless_confirmed, print_lines
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history.difference import format_difference
-from quorate.tools.history.restore import preview_actions
 from quorate.tools.invocation import Invocation
 from quorate.tools.monitor.storage_sets import StorageSetState
 from quorate.tools.shell.configuration import StagedCib
@@ -33,6 +31,7 @@ from quorate.tools.shell.session import Session
 
 from .arguments import refusal_error
 from .layout import stage_parameter
+from .preview import show_staged_change
 
 _INITIATOR_NAME = lazy_pattern(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}")
 _CHAP_USER = lazy_pattern(r"[!-~]{1,255}")
@@ -227,11 +226,9 @@ def _apply_change(
         if not staged.has_changes and before_commit is None:
             click.echo("Nothing to do: it is already configured that way")
             return Exit.OK
-        show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
-        if dry_run:
-            return Exit.OK
-        if not yes and not ask_confirmation():
-            return Exit.ERROR
+        show_staged_change(call, staged)
+        if (exit_code := exit_code_unless_confirmed(dry_run=dry_run, yes=yes)) is not None:
+            return exit_code
         if before_commit is not None:
             if not session.is_live:
                 raise refusal_error(

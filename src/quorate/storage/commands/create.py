@@ -19,11 +19,9 @@ from quorate.model.cib.resolved import Resolver
 from quorate.model.storage.drbd_links import SYNCHRONOUS
 from quorate.model.storage.storage_sets import StorageLayout, iscsi_name, storage_of
 from quorate.model.values import parse_digits
-from quorate.tools.command_line.staging import ask_confirmation, print_lines, show_change
+from quorate.tools.command_line.staging import exit_code_unless_confirmed, print_lines
 from quorate.tools.commands import agent_actions
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history.difference import format_difference
-from quorate.tools.history.restore import preview_actions
 from quorate.tools.invocation import Invocation
 from quorate.tools.shell.language.lexer import LanguageError
 from quorate.tools.shell.session import Session
@@ -31,6 +29,7 @@ from quorate.tools.shell.session import Session
 from . import layout
 from .arguments import SERIAL_BYTES, CreateSetRequest, ExportProtocol, refusal_error
 from .devices import LocalDevices
+from .preview import show_staged_change
 
 # The checks of a new storage set follow. Only the first problem is reported, in one sentence. The resource agent
 # decides whether the disks are usable (type, size, reservations, contents): see `validate_with_agent`.
@@ -147,12 +146,7 @@ def _check_disks(request: CreateSetRequest, devices: LocalDevices) -> None:
     """Check that the disks exist, are distinct, and (for iSCSI) have a supported sector size."""
     disk_by_kernel_name: dict[str, str] = {}
     for disk in request.devices:
-        name = devices.kernel_name(disk)
-        if not name:
-            raise refusal_error(
-                f"there is no disk {disk} on this controller; both controllers must see every disk of a set",
-                Exit.NOSUCH,
-            )
+        name = devices.require_disk(disk)
         if name in disk_by_kernel_name:
             raise refusal_error(f"{disk_by_kernel_name[name]} and {disk} are the same disk, {name}")
         disk_by_kernel_name[name] = disk
@@ -255,11 +249,9 @@ def create_set(
         if session.is_live:
             validate_with_agent(request.name, request.disks, request.journal, call.environ)
         print_lines(format_disk_preparation(request))
-        show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
-        if dry_run:
-            return Exit.OK
-        if not yes and not ask_confirmation():
-            return Exit.ERROR
+        show_staged_change(call, staged)
+        if (exit_code := exit_code_unless_confirmed(dry_run=dry_run, yes=yes)) is not None:
+            return exit_code
         staged.commit()
     finally:
         session.close()

@@ -7,6 +7,9 @@ from pathlib import Path
 
 from quorate.base import kernel
 from quorate.model.storage.drbd_links import DrbdReplication
+from quorate.tools.failure import Exit
+
+from .arguments import refusal_error
 
 
 class LocalDevices:
@@ -26,6 +29,14 @@ class LocalDevices:
         """
         path = self._path(device)
         return path.resolve().name if path.exists() else ""
+
+    def require_disk(self, device: str) -> str:
+        """Return the kernel's name for a disk. Raises CommandFailed if it does not exist here."""
+        if name := self.kernel_name(device):
+            return name
+        raise refusal_error(
+            f"there is no disk {device} on this controller; both controllers must see every disk of a set", Exit.NOSUCH
+        )
 
     def size(self, device: str) -> int | None:
         """Return the size of a disk in bytes, or None if the kernel does not report it."""

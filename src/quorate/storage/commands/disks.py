@@ -144,12 +144,7 @@ def _check_new_disks(
 ) -> None:
     """Check disks that are about to join an array. The resource agent checks that each is suitable and not in use."""
     for disk in new_disks:
-        name = devices.kernel_name(parse_device_path(disk))
-        if not name:
-            raise refusal_error(
-                f"there is no disk {disk} on this controller; both controllers must see every disk of a set",
-                Exit.NOSUCH,
-            )
+        devices.require_disk(parse_device_path(disk))
         if new_disks.count(disk) > 1 or _is_working_member(state.storage_set.name, disk, devices):
             raise refusal_error(
                 f"{disk} is in {state.storage_set.name} already"

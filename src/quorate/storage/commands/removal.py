@@ -14,15 +14,15 @@ from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Resource
 from quorate.model.cib.document import Element
 from quorate.model.values import INFINITY, score_or_zero
-from quorate.tools.command_line.staging import ask_confirmation, print_lines, show_change
+from quorate.tools.command_line.staging import exit_code_unless_confirmed, print_lines
 from quorate.tools.commands import parameters, resources
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history.difference import format_difference
-from quorate.tools.history.restore import preview_actions
 from quorate.tools.invocation import Invocation
 from quorate.tools.shell.configuration import StagedCib
 from quorate.tools.shell.session import Session
 from quorate.tools.shell.structure import delete
+
+from .preview import show_staged_change
 
 STOP_TIMEOUT_MS = 600_000
 
@@ -79,11 +79,9 @@ def remove_resources(
     try:
         staged = session.staged
         stage_removal(staged)
-        show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
-        if dry_run:
-            return Exit.OK
-        if not yes and not ask_confirmation():
-            return Exit.ERROR
+        show_staged_change(call, staged)
+        if (exit_code := exit_code_unless_confirmed(dry_run=dry_run, yes=yes)) is not None:
+            return exit_code
         with stopped_resources(session, names, call.now) if session.is_live else nullcontext():
             staged.refresh()
             stage_removal(staged)

@@ -18,12 +18,10 @@ import click
 
 from quorate.core.scheduler import Cluster
 from quorate.model.storage.storage_sets import MOVE_CONSTRAINT_PREFIX, StorageSet, storage_of
-from quorate.tools.command_line.staging import ask_confirmation, print_lines, show_change
+from quorate.tools.command_line.staging import exit_code_unless_confirmed, print_lines
 from quorate.tools.commands import resources
 from quorate.tools.commands.parameters import ParameterChange
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history.difference import format_difference
-from quorate.tools.history.restore import preview_actions
 from quorate.tools.invocation import Invocation
 from quorate.tools.monitor.storage_sets import StorageSetLocation, StorageSetState, storage_set_states
 from quorate.tools.shell import structure
@@ -35,6 +33,7 @@ from . import access, layout, volumes
 from .arguments import parse_set_name, refusal_error
 from .devices import LocalDevices
 from .layout import stage_parameter
+from .preview import show_staged_change
 from .removal import STOP_TIMEOUT_MS, stopped_resources, with_dependents
 
 _IDLE_SYNC_ACTIONS = ("", "idle", "check")  # values of md's `sync_action` that mean no repair is in progress
@@ -54,11 +53,9 @@ def rename_set(
         if storage_of(staged.cib.root).find_set(new_name) is not None:
             raise refusal_error(f"there is a set {new_name} already; `quorate storage status` shows it", Exit.EXISTS)
         _stage_rename(staged, old_name, new_name)
-        show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
-        if dry_run:
-            return Exit.OK
-        if not yes and not ask_confirmation():
-            return Exit.ERROR
+        show_staged_change(call, staged)
+        if (exit_code := exit_code_unless_confirmed(dry_run=dry_run, yes=yes)) is not None:
+            return exit_code
         if not _apply_rename(call, session, old_name, new_name):
             reason = _format_failure_reason(resources.load_cluster(session.backend, call.now()), new_name)
             is_running = _apply_rename(call, session, new_name, old_name)

@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from quorate.tools.backends import Backend
-from quorate.tools.command_line.staging import ask_confirmation, print_lines
+from quorate.tools.command_line.staging import exit_code_unless_confirmed, print_lines
 from quorate.tools.commands import resources
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.monitor.storage_sets import StorageSetLocation, StorageSetState, storage_set_states
@@ -71,10 +71,8 @@ def run_steps(
     """
     if steps:
         print_lines(["On this controller:", *(f"  {shlex.join(step.command)}" for step in steps), ""])
-    if dry_run:
-        return Exit.OK
-    if not yes and not ask_confirmation():
-        return Exit.ERROR
+    if (exit_code := exit_code_unless_confirmed(dry_run=dry_run, yes=yes)) is not None:
+        return exit_code
     completed_steps: list[CommandStep] = []
     for step in steps:
         try:

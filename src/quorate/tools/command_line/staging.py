@@ -56,6 +56,13 @@ def ask_confirmation(question: str = "Change it", declined_message: str = "Nothi
     return False
 
 
+def exit_code_unless_confirmed(*, dry_run: bool, yes: bool) -> Exit | None:
+    """Return the exit code after a dry run or a declined question, or None if the change is to be made."""
+    if dry_run:
+        return Exit.OK
+    return None if yes or ask_confirmation() else Exit.ERROR
+
+
 _P = ParamSpec("_P")
 CONFIG_HELP = "This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate."
 config_option = click.option("--config", metavar="PATH", help=CONFIG_HELP)
