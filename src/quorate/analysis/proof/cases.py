@@ -150,21 +150,29 @@ def _immediate_injector(action: FaultInjector) -> FaultInjector:
     return inject
 
 
+def _power_loss_case(node_name: str) -> FaultCase:
+    return FaultCase(
+        kind="node",
+        description=say("proving.loses-power", node=node_name),
+        downed_nodes=(node_name,),
+        inject=_injector_for(_power_cut(node_name)),
+    )
+
+
+def _hang_case(node_name: str) -> FaultCase:
+    return FaultCase(
+        kind="node",
+        description=say("proving.hangs", node=node_name),
+        downed_nodes=(node_name,),
+        inject=_freeze_injector(node_name),
+    )
+
+
 def _node_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
     for node_name in cluster.nodes:
-        yield FaultCase(
-            kind="node",
-            description=say("proving.loses-power", node=node_name),
-            downed_nodes=(node_name,),
-            inject=_injector_for(_power_cut(node_name)),
-        )
+        yield _power_loss_case(node_name)
     for node_name in cluster.nodes:
-        yield FaultCase(
-            kind="node",
-            description=say("proving.hangs", node=node_name),
-            downed_nodes=(node_name,),
-            inject=_freeze_injector(node_name),
-        )
+        yield _hang_case(node_name)
     for node_name in cluster.nodes:
         yield FaultCase(
             kind="process",
@@ -242,18 +250,8 @@ def _remote_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
     """
     for node_name in cluster.remotes:
         if node_name not in cluster.guest_names:
-            yield FaultCase(
-                kind="node",
-                description=say("proving.loses-power", node=node_name),
-                downed_nodes=(node_name,),
-                inject=_injector_for(_power_cut(node_name)),
-            )
-        yield FaultCase(
-            kind="node",
-            description=say("proving.hangs", node=node_name),
-            downed_nodes=(node_name,),
-            inject=_freeze_injector(node_name),
-        )
+            yield _power_loss_case(node_name)
+        yield _hang_case(node_name)
         yield FaultCase(
             kind="process",
             description=say("proving.remote-killed", node=node_name),
