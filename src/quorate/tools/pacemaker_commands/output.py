@@ -58,6 +58,13 @@ class CommandOutput:
         """Print a bare value, for scripts to read."""
         self.call.print_value(text)
 
+    def print_metadata(self, text: str) -> None:
+        """Print an agent's metadata unchanged, or add it to the XML result."""
+        if self.is_xml:
+            self.add_element("metadata").text = etree.CDATA(text)
+        else:
+            self.call.out.write(text if text.endswith("\n") else text + "\n")
+
 
 def new_result_document(call: Invocation) -> etree._Element:
     """Create the root element of a result document."""

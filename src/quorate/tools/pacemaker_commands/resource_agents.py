@@ -30,11 +30,7 @@ DEFAULT_TIMEOUT_MS = 20_000
 def show_agent_info(call: Invocation, output: CommandOutput, operation: str, value: str) -> int:
     """Print the result of --show-metadata or of one of the --list-* options for agents."""
     if operation == "show-metadata":
-        text = agents.metadata(call.environ, value)
-        if output.is_xml:
-            output.add_element("metadata").text = etree.CDATA(text)
-        else:
-            call.out.write(text if text.endswith("\n") else text + "\n")
+        output.print_metadata(agents.metadata(call.environ, value))
         return 0
     standard, _, provider = value.partition(":")
     if operation == "list-standards":

@@ -258,11 +258,7 @@ def _agent_name(parsed: ParsedArgs) -> str:
 
 
 def _print_metadata(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
-    text = agents.metadata(call.environ, f"stonith:{_agent_name(parsed)}")
-    if output.is_xml:
-        output.add_element("metadata").text = etree.CDATA(text)
-    else:
-        call.out.write(text if text.endswith("\n") else text + "\n")
+    output.print_metadata(agents.metadata(call.environ, f"stonith:{_agent_name(parsed)}"))
     return 0
 
 
