@@ -13,6 +13,7 @@ from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
+from quorate.model.action_identity import identity_of
 from quorate.model.cib.failures import describe_failure, failed_resource
 from quorate.model.cib.healing import AWAITED_META
 from quorate.model.cib.holdings import possibly_active_resources
@@ -168,15 +169,7 @@ def unanswered_action_result(request: entries.ActionRequest, wall: int) -> entri
     """
     is_notification, reason = request.operation == "notify", say("reasons.unanswered", node=request.executor)
     return entries.ActionResult(
-        key=request.key,
-        node=request.node,
-        executor=request.executor,
-        resource=request.resource,
-        agent_class=request.agent_class,
-        provider=request.provider,
-        agent=request.agent,
-        operation=request.operation,
-        interval_ms=request.interval_ms,
+        **identity_of(request),
         rc=0 if is_notification else 1,
         status=0 if is_notification else 2,
         call_id=-1,

@@ -15,6 +15,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.events import AgentExited
+from quorate.model.action_identity import identity_of
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.error_output import EXCERPT_CHARACTERS_MIN, full_reason, shorten
 from quorate.model.bounded import put_bounded
@@ -263,15 +264,7 @@ def action_result(action: FinishedAction, parameter_metadata: ParameterMetadata 
     # monitors are never reloaded
     restart_parameters = parameter_metadata.restart_parameters if not request.interval_ms else None
     return ActionResult(
-        key=request.key,
-        node=request.node,
-        executor=request.executor,
-        resource=request.resource,
-        agent_class=request.agent_class,
-        provider=request.provider,
-        agent=request.agent,
-        operation=request.operation,
-        interval_ms=request.interval_ms,
+        **identity_of(request),
         rc=rc,
         status=status,
         call_id=action.call_id,

@@ -33,6 +33,7 @@ from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import stop_evidence
 from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
+from quorate.model.action_identity import identity_of
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.recovery import RECOVERY_META, RecoveryKind
 from quorate.model.cib.remotes import is_connection
@@ -700,15 +701,7 @@ class RemoteConnections(ManagerPart):
     ) -> entries.ActionResult:
         wall = self._wall_seconds(now)
         return entries.ActionResult(
-            key=request.key,
-            node=request.node,
-            executor=request.executor,
-            resource=request.resource,
-            agent_class=request.agent_class,
-            provider=request.provider,
-            agent=request.agent,
-            operation=request.operation,
-            interval_ms=request.interval_ms,
+            **identity_of(request),
             rc=rc,
             status=status,
             call_id=-1,
