@@ -19,10 +19,11 @@ def git(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(["git", *arguments], cwd=REPO_ROOT, capture_output=True, text=True)
 
 
-def test_each_stored_format_has_a_number_and_a_commit() -> None:
-    rows = [line.split("|")[1:-1] for line in FORMATS_PAGE.read_text().splitlines() if line.startswith("|")][2:]
+def test_each_stored_format_has_a_number_and_a_release() -> None:
+    lines = [line for line in FORMATS_PAGE.read_text().splitlines() if line.startswith("| ")]
+    rows = [[cell.strip() for cell in line.split("|")[1:4]] for line in lines if not line.startswith("| What |")]
     assert rows
-    assert [what for what, number, commit, _ in rows if not (number.strip().isdigit() and COMMIT.search(commit))] == []
+    assert [row for row in rows if not (row[1].isdigit() and re.fullmatch(r"\d+\.\d+\.\d+", row[2]))] == []
 
 
 def test_named_commits_are_ancestors_of_head() -> None:
@@ -32,5 +33,5 @@ def test_named_commits_are_ancestors_of_head() -> None:
         pytest.skip("a shallow clone lacks the old commits")
     pages = (UPGRADE_PAGE, FORMATS_PAGE, REPO_ROOT / "CHANGELOG.md")
     commits = sorted({commit for page in pages for commit in COMMIT.findall(page.read_text())})
-    assert "b1b848a" in commits
+    assert commits
     assert [commit for commit in commits if git("merge-base", "--is-ancestor", commit, "HEAD").returncode] == []

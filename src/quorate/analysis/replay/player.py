@@ -4,7 +4,8 @@ The manager is a deterministic state machine. It takes events and returns *effec
 recording is split into files (*segments*), and each starts with a checkpoint of the manager's state. The player
 restores that checkpoint and feeds the manager the segment's events.
 
-The replay uses the manager of this release, which may differ from the release that made the recording.
+The replay uses the manager of this release, which may differ from the release that made the recording. It then runs
+by today's rules, and the player supplies the answers to disk writes that the recording does not know.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.recording import moments
+from quorate.core.recording.old_members import HelloMigration
 from quorate.core.recording.reading import CheckpointError
 from quorate.core.recording.restoring import restore_manager
 from quorate.model.messages import protocol
@@ -25,6 +27,7 @@ from quorate.model.state.recording import RecordingError, decode_recording
 from .sources import RecordingSegment
 
 REPLAY_CLIENT = -1  # the client id for requests to a replayed manager
+_ANSWERED_WRITES = (fx.SaveState, fx.AppendJournal, fx.SavePromisedEpoch, fx.SaveSelfFencePromises)
 
 
 class ReplayedEvent(msgspec.Struct, frozen=True):
@@ -43,6 +46,7 @@ class SegmentPlayer:
         self.segment = segment
         # the manager's state is always that after the last replayed event
         self.manager: Manager = restore_manager(segment.header.checkpoint)
+        self._hellos = HelloMigration(self.manager, segment.header.oldest_rules)
         self.now = segment.header.boottime_ns
         # The number of replayed events, and how many of them had effects that differ from the recorded ones.
         self.event_count = self.differing_event_count = 0
@@ -72,16 +76,30 @@ class SegmentPlayer:
                     self.differing_event_count += 1
                     continue
                 event = moments.unpack_event(recorded_event)
-                effects = self.manager.handle(event, recorded_event.at)
+                effects = self.manager.handle(self._hellos.migrate(event), recorded_event.at)
                 self.now = recorded_event.at
                 self.event_count += 1
-                self.differing_event_count += moments.digest_effects(effects) != recorded_event.effects_digest
+                if moments.digest_effects(effects) != recorded_event.effects_digest:
+                    self.differing_event_count += 1
+                    effects = self._finish_writes(effects)
                 yield ReplayedEvent(self.wall_ns, event, effects)
         except (RecordingError, moments.RecordedEventError) as error:
             self.problem = f"{self.segment.name} can only be read up to here: {error}"
         except Exception as error:  # the state comes from another release or an untrusted source
             reason = f"{type(error).__name__}: {str(error)[:200]}"
             self.problem = f"this release cannot replay {self.segment.name} from here on ({reason}): use the one that has recorded it"
+
+    def _finish_writes(self, effects: list[fx.Effect]) -> list[fx.Effect]:
+        """Let the disk writes among these effects succeed at once, and return the effects with all that follow.
+
+        The recorded manager decided otherwise, so it may have made no such write, or one with another key. Without an
+        answer, the replay would show a stalled disk. A recorded error still arrives.
+        """
+        all_effects = list(effects)
+        for effect in all_effects:  # The list grows meanwhile.
+            if isinstance(effect, _ANSWERED_WRITES):
+                all_effects += self.manager.handle(ev.SaveFinished(key=effect.key), self.now)
+        return all_effects
 
     def _recorded_events(self) -> Iterator[moments.RecordedEvent]:
         _, frames = decode_recording(self.segment.data)

@@ -40,6 +40,7 @@ from quorate.model.words import LocalizedError
 
 from . import checkpoint
 from .moments import RecordedEvent, digest_effects, is_retired, recorded_kind, unpack_event
+from .old_members import HelloMigration
 from .restoring import restore_manager
 
 # fields that map names to values, as passed to agents
@@ -209,20 +210,20 @@ def _masked_cib(cib: Cib, masker: _Masker) -> Cib:
 
 
 def mask_recording(
-    start_checkpoint: bytes, recorded_events: Sequence[RecordedEvent], masks: SecretMasks
+    start_checkpoint: bytes, recorded_events: Sequence[RecordedEvent], masks: SecretMasks, *, recorded_floor: int = 0
 ) -> tuple[bytes, list[RecordedEvent]] | None:
     """Return the checkpoint and the events without secrets, or None if they contain none and can stay as they are.
 
-    Raises MaskingError, CheckpointError, RecordedEventError.
+    `recorded_floor` is `RecordingHeader.oldest_rules`. Raises MaskingError, CheckpointError, RecordedEventError.
     """
     try:
-        return _mask_recording(restore_manager(start_checkpoint), recorded_events, _Masker(masks))
+        return _mask_recording(restore_manager(start_checkpoint), recorded_events, _Masker(masks), recorded_floor)
     except (msgspec.MsgspecError, pickle.PicklingError) as error:
         raise MaskingError(str(error)) from None
 
 
 def _mask_recording(
-    manager: Manager, recorded_events: Sequence[RecordedEvent], masker: _Masker
+    manager: Manager, recorded_events: Sequence[RecordedEvent], masker: _Masker, recorded_floor: int
 ) -> tuple[bytes, list[RecordedEvent]] | None:
     # Retired events (of a kind that this release no longer has) cannot be checked for secrets, so they are dropped.
     has_retired = any(map(is_retired, recorded_events))
@@ -242,7 +243,9 @@ def _mask_recording(
     if not has_changes and masked_start == checkpoint.take_checkpoint(manager):
         return None
     masked_manager = restore_manager(masked_start)
-    return masked_start, list(_replay_side_by_side(manager, masked_manager, recorded_events, events, masker))
+    return masked_start, list(
+        _replay_side_by_side(manager, masked_manager, recorded_events, events, masker, recorded_floor)
+    )
 
 
 def _replay_side_by_side(
@@ -251,6 +254,7 @@ def _replay_side_by_side(
     recorded_events: Sequence[RecordedEvent],
     events: Sequence[RecordedEvent],
     masker: _Masker,
+    recorded_floor: int,
 ) -> Iterator[RecordedEvent]:
     """Replay the events on the original and the masked manager, and yield the masked events with their new digests.
 
@@ -258,16 +262,16 @@ def _replay_side_by_side(
     purpose. A later replay then reports the mismatch.
     """
     configuration_changes = manager.state.cib.configuration_changes
+    hellos, masked_hellos = HelloMigration(manager, recorded_floor), HelloMigration(masked_manager, recorded_floor)
     for original, recorded_event in zip(recorded_events, events, strict=True):
-        effects = manager.handle(unpack_event(original), original.at)
+        effects = manager.handle(hellos.migrate(unpack_event(original)), original.at)
         event = (
             recorded_event.event
             if recorded_event.kind in _KINDS_WITHOUT_SECRETS
             else msgspec.Raw(masker.mask_encoded(recorded_event.event))
         )
-        masked_effects = masked_manager.handle(
-            unpack_event(RecordedEvent(recorded_event.at, recorded_event.kind, event, 0)), recorded_event.at
-        )
+        masked_event = unpack_event(RecordedEvent(recorded_event.at, recorded_event.kind, event, 0))
+        masked_effects = masked_manager.handle(masked_hellos.migrate(masked_event), recorded_event.at)
         is_matching = digest_effects(effects) == original.effects_digest and [type(effect) for effect in effects] == [
             type(effect) for effect in masked_effects
         ]

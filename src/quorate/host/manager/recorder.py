@@ -30,6 +30,7 @@ from quorate.host import clock
 from quorate.host.event_loop.optional_parts import OptionalPartGuard, guarded
 from quorate.host.process import memory
 from quorate.model.ids import SECOND
+from quorate.model.rule_versions import OLDEST_RULES
 from quorate.model.state.recording import FILE_NAME, FrameEncoder, RecordingHeader
 
 from . import reserve
@@ -124,6 +125,7 @@ class EventRecorder:
                 boottime_ns=now,
                 wall_ns=now + wall_offset_ns,
                 checkpoint=snapshot,
+                oldest_rules=OLDEST_RULES,
             )
         )
 

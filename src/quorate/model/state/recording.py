@@ -39,6 +39,7 @@ class RecordingHeader(msgspec.Struct, frozen=True, kw_only=True):
     boottime_ns: int = msgspec.field(name="at")  # the value of CLOCK_BOOTTIME
     wall_ns: int  # the same moment in ns since 1970
     checkpoint: bytes  # the manager's state at that moment (`core/recording/checkpoint`)
+    oldest_rules: int = 0  # the lowest rule version that the release accepts in a member; formats up to 8 have no floor
 
 
 class RecordingError(LocalizedError):

@@ -178,7 +178,7 @@ def _recordings_in_period(directory: Path, since: int, until: int) -> Iterator[t
 def _mask_recording(data: bytes, header: RecordingHeader, masker: PlaceholderMasker) -> tuple[bytes, int]:
     """Return the recording with its secrets masked, and its number of events (0 if it has no secrets)."""
     recorded_events, trailer = _decode_events(data)
-    masked_recording = mask_recording(header.checkpoint, recorded_events, masker)
+    masked_recording = mask_recording(header.checkpoint, recorded_events, masker, recorded_floor=header.oldest_rules)
     if masked_recording is None:
         return data, 0
     checkpoint, events = masked_recording

@@ -3,7 +3,8 @@
     mkdir /tmp/old && git archive COMMIT src tests/simulation/taped.py | tar -x -C /tmp/old
     PYTHONPATH=/tmp/old/src:/tmp/old/tests/simulation python -P record_with_release.py recordings-COMMIT.xz [KIND...]
 
-For 0.2.0, take this script from 71abf15c7. For a release before that, take it from cea87e147.
+Take this script, and the tests that it imports, from the same commit. For 0.2.0, take it from 71abf15c7, and for a
+release before that from cea87e147. Then run `end_configurations.py`.
 
 The release's simulator partitions two nodes and then cuts the power of one. Each recording begins while a node is lost. The fixture maps
 the name of a case to the file, and to the log position and the members that the release had at its end.
@@ -22,6 +23,7 @@ from quorate import __version__
 from quorate.core.recording import moments, restoring
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
+from quorate.model.rule_versions import OLDEST_RULES
 from quorate.model.state import recording
 from tests.campaigns.random_faults.campaign import run_plan
 from tests.campaigns.random_faults.cluster import PlannedCluster
@@ -92,6 +94,7 @@ def record(tapes: Tapes) -> tuple[bytes, tuple[int, int], tuple[int, ...]]:
         boottime_ns=began,
         wall_ns=WALL_NS,
         checkpoint=start,
+        oldest_rules=OLDEST_RULES,
     )
     frames, position, view = recording.FrameEncoder(), manager.state.position, manager.situation.view
     data = frames.encode_header(opening) + frames.encode_frame(moments.encode_events(heard))

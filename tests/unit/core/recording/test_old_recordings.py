@@ -4,8 +4,11 @@ made them.
 
 from __future__ import annotations
 
+import json
 import lzma
+from collections.abc import Callable
 from pathlib import Path
+from unittest import mock
 
 import msgspec
 import pytest
@@ -14,13 +17,18 @@ from click.testing import CliRunner
 from quorate.analysis.replay.player import SegmentPlayer
 from quorate.analysis.replay.sources import RecordingSegment
 from quorate.cli import replay
+from quorate.core.events import FromEngine
 from quorate.core.manager import Manager
 from quorate.core.recording import checkpoint, migrations, moments
 from quorate.core.recording.masked import mask_recording
+from quorate.core.recording.old_members import HelloMigration
 from quorate.core.recording.reading import PickleReader
 from quorate.core.recording.restoring import restore_manager
+from quorate.core.replication.outbox import MessageCodec
+from quorate.model.engine.group import MessageDelivered
 from quorate.model.entries import Position
-from quorate.model.state.recording import FrameEncoder, decode_recording
+from quorate.model.rule_versions import OLDEST_RULES
+from quorate.model.state.recording import FORMAT, FrameEncoder, decode_recording
 from quorate.tools.failure import Exit
 from quorate.tools.report.recordings import PlaceholderMasker
 
@@ -35,21 +43,12 @@ class Case(msgspec.Struct, array_like=True):
     members: tuple[int, ...]
 
 
+END_CONFIGURATIONS = json.loads(Path(__file__).with_name("end-configurations.json").read_text())
 CASES = {
-    f"{release}-{name}": case
-    for release in (
-        "8512d10f",
-        "f90bde2e",
-        "cea87e147",
-        "2e400485",
-        "262652d6",
-        "6d7ff716",
-        "71abf15c",
-        "25be449b0",
-        "c1dfdbae3",
-    )
+    f"{commit}-{name}": case
+    for commit in END_CONFIGURATIONS
     for name, case in msgspec.msgpack.decode(
-        lzma.decompress(Path(__file__).with_name(f"recordings-{release}.xz").read_bytes()), type=dict[str, Case]
+        lzma.decompress(Path(__file__).with_name(f"recordings-{commit}.xz").read_bytes()), type=dict[str, Case]
     ).items()
 }
 LOCK = CASES["8512d10f-lock-watchdog"].data
@@ -67,6 +66,50 @@ def test_a_recording_leads_to_the_state_that_its_release_had(name: str) -> None:
     assert player.problem == "" and len(steps) > 20
     assert player.manager.state.position == Position(*case.position)
     assert player.manager.situation.view.members == case.members
+    commit, _, kind = name.partition("-")
+    assert player.manager.state.cib.config_digest() == END_CONFIGURATIONS[commit][kind]
+    assert player.event_count == sum(len(moments.decode_events(frame)) for frame in decode_recording(case.data)[1])
+    assert not player.manager.replication.own_disk_problem
+
+
+def test_each_earlier_format_has_a_recording() -> None:
+    numbers = {int(case.data.partition(b"\n")[0].split()[-1]) for case in CASES.values()}
+    assert numbers >= set(range(1, FORMAT))
+
+
+def replay_as(name: str, change: Callable[[moments.RecordedEvent], moments.RecordedEvent | None]) -> SegmentPlayer:
+    """Replay a case to its end, with each event changed, or left out if the result is None."""
+    header, frames = decode_recording(CASES[name].data)
+    events = [changed for frame in frames for event in moments.decode_events(frame) if (changed := change(event))]
+    writer = FrameEncoder()
+    player = new_player(writer.encode_header(header) + writer.encode_frame(msgspec.msgpack.encode(events)))
+    list(player.replay_events())
+    return player
+
+
+def test_the_player_answers_the_writes_that_the_recorded_manager_did_not_make() -> None:
+    def forget_writes(event: moments.RecordedEvent) -> moments.RecordedEvent | None:
+        return None if event.kind == "Saved" else msgspec.structs.replace(event, effects_digest=0)
+
+    player = replay_as("49638f113-none", forget_writes)
+    assert player.problem == "" and player.manager.replication._disk_saver.disk.is_idle
+    with mock.patch.object(SegmentPlayer, "_finish_writes", lambda _, effects: effects):
+        assert not replay_as("49638f113-none", forget_writes).manager.replication._disk_saver.disk.is_idle
+
+
+@pytest.mark.parametrize("status_bytes", [10, 100_000], ids=["whole", "in-parts"])
+@pytest.mark.parametrize(("recorded_floor", "rules"), [(0, OLDEST_RULES), (OLDEST_RULES, OLDEST_RULES - 1)])
+def test_a_hello_is_raised_to_the_floor_only_if_it_was_accepted(
+    status_bytes: int, recorded_floor: int, rules: int
+) -> None:
+    manager = new_player(CASES["49638f113-none"].data).manager
+    hello = next(iter(manager.replication.hellos.values()))
+    hello = msgspec.structs.replace(hello, rules=OLDEST_RULES - 1, status=bytes(status_bytes))
+    migration, codec = HelloMigration(manager, recorded_floor), MessageCodec()
+    for submission in MessageCodec().build_submissions(hello.view, hello):
+        delivery = MessageDelivered(view=hello.view, sender=hello.node_id, payload=submission.request.payload)
+        received = codec.receive(migration.migrate(FromEngine(event=delivery)).event, hello.view).message
+    assert received == msgspec.structs.replace(hello, rules=rules)
 
 
 @pytest.mark.parametrize("name", CASES)
