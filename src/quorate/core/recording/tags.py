@@ -308,6 +308,7 @@ CLASSES: dict[str, type] = {
     "clear-history": protocol.ClearHistory,
     "client-carrier-changed": ev.ClientCarrierChanged,
     "fencing-hold": protocol.FencingHold,
+    "hold-actor": outlook.Actor,
     "hold-reason": outlook.HoldReason,
     "nics-changed": ev.NicsChanged,
     "client-gone": ev.ClientGone,
