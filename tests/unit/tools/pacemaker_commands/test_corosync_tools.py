@@ -184,10 +184,10 @@ def test_a_real_command_that_watches_replaces_the_calling_process(node: Node) ->
     real.chmod(0o755)
     node.file.unlink()
     program = (
-        "import sys\nfrom quorate.tools.cluster import group_facts\nfrom quorate.tools import cli, invocation\n"
+        "import sys\nfrom quorate.tools.cluster import group_facts\nfrom quorate.tools import invocation, pacemaker_commands\n"
         "group_facts.real_command_path = lambda name: sys.argv[1]\n"
         "group_facts.REAL_COMMAND_TIMEOUT_SECONDS = 0\n"
-        "sys.exit(cli.execute(invocation.invocation_from_process('corosync-quorumtool', ['-m'])))\n"
+        "sys.exit(pacemaker_commands.execute(invocation.invocation_from_process('corosync-quorumtool', ['-m'])))\n"
     )
     environ = {**os.environ, "QUORATE_CONFIG": str(node.file)}
     done = subprocess.run(
