@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from quorate.host.arbiters.start_wait import is_start_wait
+from quorate.host.arbiters import is_start_wait
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 from quorate.lab.stacks.quorate import BIN

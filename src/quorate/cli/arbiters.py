@@ -28,9 +28,8 @@ from quorate.base.optional_files import is_present
 from quorate.core.arbitration.table import answering_arbiters, decision_table
 from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.host import places
-from quorate.host.arbiters import arbiter_client
+from quorate.host.arbiters import arbiter_client, is_start_wait
 from quorate.host.arbiters.arbiter_client import node_context
-from quorate.host.arbiters.start_wait import is_start_wait
 from quorate.host.manager.daemon import manager_configuration
 from quorate.host.sockets.exchange import NotPermitted, NotRunning
 from quorate.host.sockets.manager_client import ask

@@ -39,7 +39,7 @@ def check_floor(settings: Settings, running_version: str) -> LocalizedText:
         return ""  # The running manager admits no older node itself.
     status = _query_status(settings)
     if status is None or status.cib is None:
-        older_nodes, unknown_nodes = [], [node.name for node in settings.nodes if node.name != settings.node]
+        older_nodes, unknown_nodes = list[str](), [node.name for node in settings.nodes if node.name != settings.node]
     else:
         older_nodes, unknown_nodes = _find_older_and_unknown(status, Cib.parse(status.cib))
     if older_nodes:

@@ -25,9 +25,9 @@ quorate set --yes token_ms=9000
 quorate claim stored-claim --for 3600 --wait 60
 rm /run/crashing
 until [ -e /run/crashing ]; do sleep 1; done
-until grep -qs crashing /var/lib/quorate/incidents; do sleep 1; done
+until quorate explain --incident list | grep -q "over.*crashing"; do sleep 1; done
 """
-ARCHIVE = "tar -C /var/lib/quorate --exclude='recording*' --exclude='*reserve*' -cJ . | base64 -w0"
+ARCHIVE = "tar -C /var/lib/quorate --exclude=recording --exclude=pengine --exclude='*reserve*' -cJ . | base64 -w0"
 
 
 def main(target):

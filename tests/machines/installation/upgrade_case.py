@@ -17,7 +17,8 @@ RELEASES = {**OLDER_RELEASES, LAST_RELEASE: OLDEST_RELEASE}
 LAST_PACKAGE = "last"  # the directory with the package of the last release, beside those of `packages`
 FIRST, SECOND = CONTROLLERS
 LOGS = TOP / "build/upgrade"
-WAIT_SECONDS = 120
+WAIT_SECONDS = 240
+_COMMAND_SECONDS = 600  # An installation takes minutes on a busy host.
 INSTALL = "apt-get install ./quorate_*.deb"
 DOWNGRADE = "apt-get install --yes --allow-downgrades ./quorate_*.deb"
 CUT_HEARTBEATS = "nft 'table ip cut { chain in { type filter hook input priority 0; udp dport 5405 drop; }; }'"
@@ -61,7 +62,7 @@ class UpgradeCase(ABC):
 
     def _run(self, node: str, command: str, expected: str = "") -> str:
         """Run a command that must succeed and print `expected`, and return its output."""
-        output = self._pair.type(node, f"timeout {WAIT_SECONDS} bash -c {shlex.quote(command)}")
+        output = self._pair.type(node, f"timeout {_COMMAND_SECONDS} bash -c {shlex.quote(command)}")
         with open(LOGS / f"{self._name}.commands", "a") as log:
             log.write(f"{time.strftime('%T')} {node}# {command}\n{output}\n")
         if expected not in output or any(error in output for error in _PYTHON_ERRORS):

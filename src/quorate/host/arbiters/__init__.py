@@ -14,12 +14,15 @@ cause. It may be called again while an earlier question is pending; the core dro
 from __future__ import annotations
 
 import importlib
+import math
 from pathlib import Path
 from typing import Protocol, cast
 
 import msgspec
 
-from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question
+from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
+
+_START_WAIT_PREFIX = "it has just started, and grants nothing new"
 
 
 class Surroundings(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,3 +53,17 @@ def open_driver(arbiter: Arbiter, local_node: Surroundings) -> Driver:
     """
     module = importlib.import_module(f"{__name__}.{arbiter.kind}")
     return cast(Driver, module.Driver(arbiter, local_node))
+
+
+def silent_answer(question: Question, detail: str) -> ArbiterAnswer:
+    return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail)
+
+
+def format_start_wait(wait_ms: int) -> str:
+    """Return the detail of an answer while a lock service or witness waits for the leases from before its start."""
+    return f"{_START_WAIT_PREFIX} for {math.ceil(wait_ms / 1000)} s more"
+
+
+def is_start_wait(detail: str) -> bool:
+    """Return whether a problem, or the detail of an answer, is the wait of an arbiter that has just started."""
+    return detail.startswith(_START_WAIT_PREFIX)

@@ -24,9 +24,7 @@ from quorate.base.shortages import (
 )
 from quorate.core import events
 from quorate.host import clock
-from quorate.host.arbiters import Driver, Surroundings, open_driver
-from quorate.host.arbiters.silence import silent_answer
-from quorate.host.arbiters.start_wait import is_start_wait
+from quorate.host.arbiters import Driver, Surroundings, is_start_wait, open_driver, silent_answer
 from quorate.host.event_loop.disk_threads import read_in_thread
 from quorate.host.event_loop.retries import wait_until_possible
 from quorate.host.keys import load_keys

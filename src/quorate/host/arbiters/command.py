@@ -24,8 +24,7 @@ import msgspec
 
 from quorate.base.shortages import TryAgain
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
-from quorate.host.arbiters import Surroundings
-from quorate.host.arbiters.silence import silent_answer
+from quorate.host.arbiters import Surroundings, silent_answer
 from quorate.host.event_loop.retries import wait_until_possible
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.sentences import say

@@ -16,12 +16,10 @@ import asyncio
 import msgspec
 
 from quorate.base import frames
-from quorate.host.arbiters import Surroundings
-from quorate.host.arbiters.check_key import CHECK_KEY
-from quorate.host.arbiters.silence import silent_answer
+from quorate.host.arbiters import Surroundings, silent_answer
 from quorate.host.disk import disks_being_added
 from quorate.host.disk.endpoint import FRAME_BYTES_MAX, socket_of
-from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
+from quorate.model.arbiters import CHECK_KEY, COMING, Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.encoding.untrusted import decode_msgpack
 
 _RETRY_SECONDS = 0.1

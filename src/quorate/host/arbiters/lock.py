@@ -23,11 +23,9 @@ from typing import Annotated
 import msgspec
 
 from quorate.base.shortages import TryAgain
-from quorate.host.arbiters.check_key import CHECK_KEY
-from quorate.host.arbiters.silence import silent_answer
-from quorate.host.arbiters.start_wait import format_start_wait
+from quorate.host.arbiters import format_start_wait, silent_answer
 from quorate.host.event_loop.disk_threads import read_in_thread
-from quorate.model.arbiters import KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
+from quorate.model.arbiters import CHECK_KEY, KIND_OPTIONS, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.encoding.decoding import decoded
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.values import INTEGER_MAX

@@ -20,8 +20,7 @@ from ipaddress import ip_address
 
 import msgspec
 
-from quorate.host.arbiters import Surroundings
-from quorate.host.arbiters.silence import silent_answer
+from quorate.host.arbiters import Surroundings, silent_answer
 from quorate.host.probes import ProbeError, echo, neighbour
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 

@@ -21,14 +21,12 @@ import contextlib
 import msgspec
 from lxml import etree
 
-from quorate.host.arbiters import Surroundings
-from quorate.host.arbiters.check_key import CHECK_KEY
+from quorate.host.arbiters import Surroundings, silent_answer
 from quorate.host.arbiters.http import HttpError
 from quorate.host.arbiters.lock import LeaseClient, check_option_names
-from quorate.host.arbiters.silence import silent_answer
 from quorate.host.engine.carrier import fault_of
 from quorate.host.sockets.manager_client import ask_async
-from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
+from quorate.model.arbiters import CHECK_KEY, Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.messages import protocol
 
 REPORT_MS_DEFAULT = 1_000

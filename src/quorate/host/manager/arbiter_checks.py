@@ -18,8 +18,7 @@ from collections.abc import Callable
 import msgspec
 
 from quorate.core import events
-from quorate.host.arbiters.check_key import CHECK_KEY
-from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
+from quorate.model.arbiters import CHECK_KEY, Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import Settings
 from quorate.model.state.arbiter_checks import ATTRIBUTE, FailedCheck, encode_failures

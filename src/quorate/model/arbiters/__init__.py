@@ -32,6 +32,7 @@ PATH_FAILOVER_MARGIN_MS = 3_000  # A disk's lease is this much longer than the s
 TIMEOUT_MS_DEFAULT = 2_000
 # A settings change may add an arbiter. Until that change is in force, the new arbiter's name carries this suffix.
 COMING = " (next)"
+CHECK_KEY = 0  # The `Question.key` of a periodic check. The core numbers its own requests from 1.
 DRIFT_PPM_DEFAULT = 10_000  # 1 %: how much faster or slower another machine's clock may run.
 
 

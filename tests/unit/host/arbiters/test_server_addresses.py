@@ -20,9 +20,8 @@ from click.testing import CliRunner
 from quorate.cli.quorate_arbiter import arbiter as arbiter_command
 from quorate.host.arbiters import lock, tls
 from quorate.host.arbiters.arbiter_client import probe_arbiters
-from quorate.host.arbiters.check_key import CHECK_KEY
 from quorate.host.arbiters.server_addresses import DIRECTORY, _read_addresses, _write_addresses
-from quorate.model.arbiters import Arbiter, ArbiterAnswer, Verdict
+from quorate.model.arbiters import CHECK_KEY, Arbiter, ArbiterAnswer, Verdict
 from tests import REPO_ROOT
 from tests.power_cuts import assert_durable
 from tests.waiting import PATIENCE_SECONDS, async_until

@@ -12,10 +12,9 @@ import pytest
 
 from quorate.core import events
 from quorate.host.arbiters import disk
-from quorate.host.arbiters.check_key import CHECK_KEY
 from quorate.host.disk.endpoint import socket_of
 from quorate.host.manager.arbiter_checks import CHECK_INTERVAL_NS, RECHECK_INTERVAL_NS, ArbiterChecks
-from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
+from quorate.model.arbiters import CHECK_KEY, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.ids import SECOND
 from quorate.model.state.arbiter_checks import REASON_CHARACTERS_MAX, FailedCheck, decode_failures, encode_failures
 from tests.unit.host.arbiters.surroundings import arbiter, look, surroundings
