@@ -1,8 +1,8 @@
-"""Divides the tests between `make test`, which must end within five minutes on two cores, and `make test-long`.
+"""Divides the tests between `make test`, which must end within five minutes on two cores, and `make test ONLY=long`.
 
 `make test` runs the directories in `QUICK_DIRECTORIES` without the tests in `LONG`. Of every other directory it runs
-the sample in `QUICK`. CI has limited time for both targets, so `make test-long` leaves `EXTENDED` to
-`make test-extended`. Each table maps a file to a regular expression that is searched for in a test's name and
+the sample in `QUICK`. CI has limited time for both targets, so `make test ONLY=long` leaves `EXTENDED` to
+`make test ONLY=extended`. Each table maps a file to a regular expression that is searched for in a test's name and
 parameters.
 """
 
@@ -219,7 +219,7 @@ def has_quick_tests(file: str) -> bool:
 
 
 def has_long_tests(file: str) -> bool:
-    """Return whether `make test-long` may run anything of this file, whose path starts below `tests/`."""
+    """Return whether `make test ONLY=long` may run anything of this file, whose path starts below `tests/`."""
     return not file.startswith(QUICK_DIRECTORIES) or file in LONG
 
 

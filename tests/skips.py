@@ -33,7 +33,7 @@ ACCEPTED = (
     AcceptedSkip(
         "tests/cluster/*",
         "QUORATE_STORAGE_LAB is not set",
-        "Machines with their own kernel or systemd take too long. `make soak-storage` and `make demo-machines` use them.",
+        "Machines with their own kernel or systemd take too long. `make soak ONLY=storage` and `make demo ONLY=machines` use them.",
     ),
     AcceptedSkip(
         "tests/unit/host/agents/*",
