@@ -43,10 +43,7 @@ class _RefusalDetails(msgspec.Struct):
 
 
 async def request_verdict_refresh(socket: Path) -> None:
-    """Ask the peer RPC service to run the doctor, without waiting for the run. Raises RequestRefused.
-
-    The request has a connection of its own, because release 0.4.0 closes a connection on which it receives one.
-    """
+    """Ask the peer RPC service to run the doctor, without waiting for the run. Raises RequestRefused."""
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
             reader, writer = await asyncio.open_unix_connection(str(socket))

@@ -105,7 +105,7 @@ def volume_group_facts(parameters: Mapping[str, str], is_active: bool) -> Iterat
         if result.code == 0:
             is_usable = result.out.strip()[3:4] != "p" or is_true(parameters.get("partial_activation"))
         elif f'Volume group "{name}" not found' not in result.errors:
-            yield in_words(say("readiness.unread-volume-group", name=name))  # Release 0.4.0 lacks this code.
+            yield in_words(say("readiness.unread-volume-group", name=name))
             return
     yield ReadinessFact("volume-group", name, "present" if is_usable else "")
 

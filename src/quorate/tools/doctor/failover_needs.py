@@ -30,7 +30,6 @@ from quorate.model.secrets import MARK
 from quorate.model.sentences import LocalizedText, Sentence, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
 from quorate.model.values import is_true
-from quorate.model.words import in_words
 
 from ..commands import agents
 from ..failure import CommandFailed, Exit
@@ -75,7 +74,7 @@ def find_failover_problems(
 
 
 def failover_problems_for_peer(settings: Settings, now: int) -> list[MachineProblem]:
-    """Return this node's problems as plain text, because an earlier release lacks their messages."""
+    """Return this node's problems for the doctor of another node."""
     try:
         cib = read_stored_cib(Path(settings.state_dir) / "cib")
     except OSError:
@@ -86,7 +85,7 @@ def failover_problems_for_peer(settings: Settings, now: int) -> list[MachineProb
             code=problem.code,
             is_fatal=False,
             place=problem.place,
-            localized_message=in_words(problem.localized_message),
+            localized_message=problem.localized_message,
         )
         for problem in find_failover_problems(cib, settings, now, os.environ, uninspected)
     ]

@@ -333,9 +333,7 @@ def _add_cluster_facts(
 
 
 def _query_network_problems(settings: Settings, uninspected: list[str]) -> tuple[protocol.NetworkProblem, ...]:
-    """Ask the manager for network problems. This is a separate query, because during an upgrade the manager may be an
-    older release that does not support it.
-    """
+    """Ask the manager for network problems, which the status does not have."""
     try:
         with Connection(settings.run_dir, client="quorate doctor") as connection:
             query = protocol.NetworkProblemsQuery(serial=connection.next_serial())

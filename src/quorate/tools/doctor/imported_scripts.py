@@ -119,14 +119,14 @@ def import_problems(cib: Cib | None, node: str, uninspected: list[str]) -> Itera
 
 
 def script_problems_for_peer(settings: Settings) -> list[MachineProblem]:
-    """Return the problems of this node's scripts as plain text, because an earlier release lacks their messages."""
+    """Return the problems of this node's scripts for the doctor of another node."""
     try:
         cib = read_stored_cib(Path(settings.state_dir) / "cib")
     except OSError as error:
         text = f"the stored configuration cannot be read ({error.strerror}); run `quorate doctor` on that node"
         return [MachineProblem(is_fatal=False, place=settings.state_dir, localized_message=text)]
     uses = find_script_uses(cib, settings.node) if cib is not None else []
-    return [_problem(use.place, in_words(use.message), use.ban_commands) for use in uses if use.loses_failover]
+    return [_problem(use.place, use.message, use.ban_commands) for use in uses if use.loses_failover]
 
 
 def _problem(place: str, message: LocalizedText, commands: tuple[str, ...]) -> MachineProblem:
