@@ -25,7 +25,7 @@ from quorate.model.ids import ViewId
 from quorate.model.self_fencing.promises import Promise
 from quorate.model.sentences import Sentence
 from quorate.model.shared_settings import SHARED_KEYS
-from quorate.model.words import readable
+from quorate.model.words import message_or_fallback
 
 # The epochs of views with a majority are multiples of this. Other views get the consecutive epochs in between.
 MAJORITY_STEP = 1_000_000
@@ -179,14 +179,11 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     # for the sender. Until settings are agreed, it also covers the other nodes that the sender has met.
     counts: tuple[tuple[str, str], ...] = ()
     rules: int = 0  # The newest rule version that it supports (`RULES`); 0 from a release that knows none.
-    # Sent only if its configuration has remote nodes: the boot IDs of the sender and of all nodes that it knows as
-    # members or as lost. A node whose release is too old for remote nodes is normally excluded from the view, but is
-    # tolerated if it is listed here.
-    admits: tuple[str, ...] = ()
     # From a new manager: the resources that may run on its node, according to what the previous manager left behind.
     active: tuple[str, ...] = ()
-    # The rule version that a member must support for the remote nodes of its configuration.
-    least_rules: int = REMOTE_NODES
+    # Its floor (`OLDEST_RULES`). Up to 0.5.0, this was a lower number that counted only together with a field `admits`.
+    # Never send that field: a member of 0.4.0 would exclude itself, and store its stale configuration as the newest.
+    least_rules: int = 0
     promises: bytes = b""  # Its table of the nodes' self-fencing promises (see `PromiseStated`), if it has one.
     # An arbiter is an external tie-breaker that gives its grant to one partition. This is true if the sender has been
     # without quorum for so long that another partition may have had the grant since.
@@ -504,7 +501,7 @@ class FenceRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fence"):
 
     @property
     def why(self) -> Sentence | str:
-        return readable(self.localized_reason, self.cause)
+        return message_or_fallback(self.localized_reason, self.cause)
 
 
 class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
@@ -533,7 +530,7 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
 
     @property
     def why(self) -> Sentence | str:
-        return readable(self.localized_reason, self.reason)
+        return message_or_fallback(self.localized_reason, self.reason)
 
 
 class ManagerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="lapsed"):

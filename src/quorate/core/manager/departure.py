@@ -204,10 +204,10 @@ class NodeDeparture(ManagerPart):
     def _is_without_a_dc(self) -> bool:
         """Return whether there can be no DC to let this node go.
 
-        That is so if the nodes' settings files differ, or if this node's stored state belongs to another cluster.
+        That is so if the nodes' settings files differ, or if this node cannot share a state with the other members.
         """
-        # an outcast's state belongs to another cluster; `are_voters_disputed` means that the files differ
-        return self._cluster.log.is_outcast or self._cluster.situation.rights.are_voters_disputed
+        # `are_voters_disputed` means that the files differ
+        return self._cluster.log.is_kept_out or self._cluster.situation.rights.are_voters_disputed
 
     def intercept_shutdown(self, entry: entries.Entry, now: int) -> bool:
         """Execute this node's shutdown request locally if no DC could execute it.

@@ -9,6 +9,7 @@ from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.executor.interface import ExecutorForStops
 from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.replication.floor import Refusal
 from quorate.core.replication.interface import ReplicaForInput
 from quorate.core.replication.machine import HELLO_TIMER
 from quorate.model.engine import group
@@ -80,11 +81,15 @@ class LogInput(ManagerPart):
         """Pass an engine event to the replica.
 
         If the node's state turns out to belong to another cluster (it becomes an "outcast"), the node stops its
-        services. If any were running, it then leaves the membership and joins again.
+        services. If any were running, it then leaves the membership and joins again. A minority that has left a view
+        with outdated members stops them too, as it would have done in that view.
         """
         replica = self._cluster.log
-        was_outcast = replica.is_outcast
+        was_outcast, previous_refusal = replica.is_outcast, replica.refusal
         outputs = replica.handle_engine(event, now)
+        if replica.refusal is Refusal.GIVE_UP and previous_refusal is None:
+            if self._cluster.options.effective_no_quorum_policy not in ("ignore", "freeze"):
+                outputs += self._executor.stop_all(now, spared=self._departure.unmanaged_services())
         if not replica.is_outcast or was_outcast:
             return outputs
         self._restart_facts.save()

@@ -233,8 +233,6 @@ class Manager:
         self.log_input = LogInput(
             cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
         )
-        self._marks_survivor = True  # for the replica, which a recording may begin without
-        self._skips_idle_parts = True  # False in the replay of an earlier release
         self._reported_dc = ""
         self._reported_quorate = False  # the quorum state that was last reported
         self._last_situation_inputs: tuple[object, ...] = ()  # the inputs from which the situation was last computed
@@ -316,8 +314,7 @@ class Manager:
         """Return whether the event has only kept a monitor going, so that no other part has new work."""
         outputs = self._outputs
         return (
-            self._skips_idle_parts
-            and len(outputs.inner_queue) == 1
+            len(outputs.inner_queue) == 1
             and is_routine_step(event, outputs.inner_queue[0])
             and not outputs.effects
             and self.executor.discovery_count == discovery_count
@@ -453,7 +450,6 @@ class Manager:
             event.stored.promised_epoch,
             self._running_keys,
         )
-        replica.marks_survivor = self._marks_survivor
         replica.file_settings = configuration.file_settings
         replica.is_running_services = self._has_services
         replica.active_resources = self._active_resources

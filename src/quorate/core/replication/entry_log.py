@@ -182,7 +182,7 @@ class EntryLog(Replica):
         return outcome
 
     def _update_survivor_mark(self, result: entries.FenceResult) -> None:
-        if self.marks_survivor and result.target == find_waiting_peer(self.electorate, self.identity.node):
+        if result.target == find_waiting_peer(self.electorate, self.identity.node):
             lone_starts = count_lone_starts(self.state, result, self.lone_starts, has_seen_peer=self.has_seen_all_nodes)
             self._disk_saver.save_lone_starts(lone_starts, self._now)
 

@@ -40,7 +40,7 @@ from quorate.model.cib.options import literal_option_values
 from quorate.model.cib.private import publish_hidden_by_remotes
 from quorate.model.cib.shutdown_locks import keeping_locks
 from quorate.model.engine.group import View
-from quorate.model.entries import MAJORITY_STEP, REMOTE_NODES, RULES, Hello
+from quorate.model.entries import MAJORITY_STEP, RULES, Hello
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import agreed_settings, is_configured_node
 from quorate.model.values import parse_digits
@@ -119,35 +119,6 @@ def _cluster_rank(cluster_hellos: Sequence[Hello]) -> tuple[object, ...]:
     )
 
 
-def outdated_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
-    """Return the members that are excluded because their software is too old for the configured remote nodes.
-
-    Such an old member considers the resources on remote nodes stopped, and as DC would start them a second time.
-    Excluded members get no state and do not count. There are exceptions:
-    - An old member stays if it was already in the cluster when the first newer member joined. While the old member is
-      present, the cluster connects to no remote node (`core/executor`).
-    - An old member stays if its state is at least as new as that of every member whose configuration has remote nodes.
-      Those remote nodes may have been removed since.
-    - If one old member stays, all old members do. Old software excludes nobody, so the members would otherwise disagree
-      about who is excluded.
-
-    The same applies to software that supports remote nodes but not those of bundles (`core/scheduler/configuration`).
-    """
-    # A member sends `admits` only if its configuration has remote nodes. It lists the boot ids of the nodes that this
-    # member knows as members or as lost.
-    hellos_with_remotes = [hello for hello in hellos.values() if hello.admits]
-    admitted_boot_ids = {boot_id for hello in hellos_with_remotes for boot_id in hello.admits}
-    required_rules = max((hello.least_rules for hello in hellos_with_remotes), default=REMOTE_NODES)
-    old_release_hellos = {name: hello for name, hello in sorted(hellos.items()) if hello.rules < required_rules}
-    excluded = tuple(
-        name
-        for name, hello in old_release_hellos.items()
-        if hello.boot_id not in admitted_boot_ids
-        if any((other.position, other.synced) > (hello.position, hello.synced) for other in hellos_with_remotes)
-    )
-    return excluded if len(excluded) == len(old_release_hellos) else ()
-
-
 class SyncPlan(msgspec.Struct, frozen=True, kw_only=True):
     """How the members of a view reach a common starting state."""
 
@@ -215,7 +186,7 @@ def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = 
     not hold the state of its last view, because its manager is new or never finished synchronizing. Such a member no
     longer knows what it runs.
 
-    `excluded_hellos` has the hellos of the `outdated_members`. Those members do not know that they are excluded. They
+    `excluded_hellos` has the hellos of the members below the floor (`floor`). Those members do not know that they are excluded. They
     compute an epoch from all hellos, and wait for a snapshot with that epoch. This view gets a different epoch, so that
     they do not accept its snapshot.
     """
@@ -242,7 +213,7 @@ def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = 
     return SyncPlan(
         source=source.node,
         epoch=(promised_epoch // MAJORITY_STEP + 1) * MAJORITY_STEP
-        if _is_majority(sorted_hellos, newest)
+        if is_majority(sorted_hellos, newest)
         else promised_epoch + 1,
         other_configuration_source="" if source is newest else newest.node,
         needs_snapshot=needs_snapshot if source is newest else tuple(hello.node for hello in sorted_hellos),
@@ -254,7 +225,7 @@ def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = 
     )
 
 
-def _is_majority(hellos: Sequence[Hello], source: Hello) -> bool:
+def is_majority(hellos: Sequence[Hello], source: Hello) -> bool:
     """Return whether the members have a majority of the votes.
 
     While the set of voters (the "electorate") is changing, the source knows several sets, and a majority of each is
@@ -303,7 +274,7 @@ def establish_view_state(
     """Turn the source's state into the starting state of the view.
 
     `configured_nodes` has the name and id of every node according to the settings files; agreed settings take
-    precedence. `idle_nodes` names the nodes that are up with another cluster's state and run nothing.
+    precedence. `idle_nodes` names the nodes that are up and run nothing, but are excluded from the view.
     """
     agreed = agreed_settings(state.cib)
     for name, node_id in configured_nodes if agreed is None else ():

@@ -14,6 +14,7 @@ from quorate.model.engine import group
 from quorate.model.entries import Hello
 
 from .establish import SyncPlan
+from .floor import Refusal
 from .replica import ReplicaIdentity
 from .state import ReplicatedState
 from .unsaved import UnsavedState
@@ -48,6 +49,10 @@ class ReplicaView(Protocol):
     def is_synced(self) -> bool: ...
     @property
     def is_outcast(self) -> bool: ...
+    @property
+    def refusal(self) -> Refusal | None: ...
+    @property
+    def is_kept_out(self) -> bool: ...
     @property
     def writable(self) -> bool: ...
     @property

@@ -35,17 +35,19 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
 from quorate.core.membership.configuration import LARGE_VIEW_NODES_MIN
-from quorate.core.quorum.conditions import Presence, is_present
+from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.file_comparison import collect_voting_settings, voting_settings
 from quorate.model import entries
 from quorate.model.cib import CibError, status
 from quorate.model.cib.confirmed_nodes import write_confirmed_nodes
-from quorate.model.cib.remotes import min_rules_version_for_remotes, remote_names
+from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.uncommitted_overlaps import write_suspended_ids
 from quorate.model.engine import group
 from quorate.model.entries import Ack, Hello, Message, MessageFragment, Proceed, Snapshot, Synced
 from quorate.model.ids import SECOND
+from quorate.model.rule_versions import OLDEST_RULES
 from quorate.model.settings.agreed import agreed_settings
+from quorate.model.words import in_words
 
 from . import apply as rules
 from . import provisional
@@ -59,9 +61,9 @@ from .establish import (
     foreign_members,
     has_blank_status,
     make_plan,
-    outdated_members,
     self_fence_effects,
 )
+from .floor import Refusal, choose_refusal, describe_refusal, is_admitted_by_outdated, is_idle, outdated_members
 from .outbox import FLOW_TIMER
 from .replica import Phase
 from .saving import cib_version_tuple, fork_effects
@@ -71,6 +73,8 @@ from .unseen import normalize_never_seen_marks
 
 HELLO_DEADLINE_NS = 3 * SECOND  # after this much silence, the view continues without the missing hellos
 HELLO_TIMER = "replication-hello"
+REJOIN_NS = 10 * SECOND  # after this node has left a view with outdated members that have not recorded its shutdown
+REJOIN_TIMER = "replication-rejoin"
 
 
 class ReplicationMachine(EntryLog):
@@ -105,8 +109,6 @@ class ReplicationMachine(EntryLog):
         return self._disk_saver.unsaved_state()
 
     def save_promise_table(self, effect: fx.SaveSelfFencePromises, now: int) -> list[fx.Effect]:
-        if not self.marks_survivor:  # A recording that is this old may have no answer to the write.
-            return [effect]
         return self._disk_saver.save_promise_table(effect, now)
 
     def submit(self, entry: entries.Entry) -> list[ManagerOutput]:
@@ -199,6 +201,8 @@ class ReplicationMachine(EntryLog):
             self._exit_if_disk_hangs(now)
             self._announce_synced()
             self._release_hello()
+        if name == REJOIN_TIMER:
+            self._outputs.append(fx.ToEngine(request=group.JoinRequest(incarnation=self.identity.incarnation)))
         if name == FLOW_TIMER:
             self._send_queued()
         if name == RECEIPT_TIMER:
@@ -244,6 +248,7 @@ class ReplicationMachine(EntryLog):
         if self.identity.node_id not in view.members:
             self.phase = Phase.NO_VIEW
             return
+        self.refusal = None
         self._is_hello_held = len(view.members) > 1 and self._erase_survivor_mark(now)
         if not self._is_hello_held:
             self._send_hello(view, now)
@@ -297,8 +302,7 @@ class ReplicationMachine(EntryLog):
             fenced=self.state.fenced_boots,
             majority=self.electorate.majority,
             rules=entries.RULES,
-            admits=self._admitted_boot_ids() if remote_names(self.state.cib) else (),
-            least_rules=min_rules_version_for_remotes(self.state.cib),
+            least_rules=OLDEST_RULES,
             active=() if self.has_state else self.active_resources(),
             promises=self.self_fence_promises,  # how soon each node has promised to self-fence, encoded
             # true after a long time without quorum: another partition may have won an external tie-breaker's vote
@@ -346,17 +350,6 @@ class ReplicationMachine(EntryLog):
             "file": b"" if (file := self.proposed_settings()) is None else file.text.encode(),
             "electorates": self.electorate.voter_sets,
         }
-
-    def _admitted_boot_ids(self) -> tuple[str, ...]:
-        """Return the boot ids of this node and of the cluster nodes that it knows as present or lost."""
-        records = [
-            record
-            for record in self.state.nodes.values()
-            if is_present(record.presence) or record.presence is Presence.LOST
-        ]
-        return tuple(
-            sorted({self.identity.boot_id, *(record.boot_id for record in records if record.id and record.boot_id)})
-        )
 
     @property
     def is_disk_full(self) -> bool:
@@ -406,9 +399,11 @@ class ReplicationMachine(EntryLog):
             self._on_message(event.sender, received.message, is_own=event.token is not None, now=now)
 
     def _on_message(self, sender: int, message: Message, *, is_own: bool, now: int) -> None:
-        if any(hello.node_id == sender for hello in self.outdated_hellos.values()):
+        if self.refusal is not None and any(hello.node_id == sender for hello in self.outdated_hellos.values()):
             return  # the sender does not know that it is excluded
         match message:
+            case entries.ShutdownDone() if is_own and self.refusal is Refusal.WITHDRAW:
+                self._leave_outdated_members(will_rejoin=not is_admitted_by_outdated(self._hellos))
             case Hello():
                 self._on_hello(sender, message)
             case Proceed():
@@ -458,7 +453,7 @@ class ReplicationMachine(EntryLog):
         if not set(self.view.members) <= accounted_ids:
             return
         self._outputs.append(fx.CancelTimer(name=HELLO_TIMER))
-        if self._exclude_incompatible_members():
+        if self._exclude_foreign_members() or self._refuse_outdated_members():
             return
         plan = self._plan = make_plan(self._hellos, self.outdated_hellos.values())
         self.epoch = plan.epoch
@@ -497,9 +492,8 @@ class ReplicationMachine(EntryLog):
         if plan.rules_version < entries.HEALING:
             write_confirmed_nodes(self.state.cib)
 
-    def _exclude_incompatible_members(self) -> bool:
-        """Exclude the members with another cluster's state or outdated software. Return whether this node itself is
-        excluded.
+    def _exclude_foreign_members(self) -> bool:
+        """Exclude the members with another cluster's state. Return whether this node itself is excluded.
 
         This node is excluded (an "outcast") if its state belongs to another cluster than that of the other members. An
         outcast that is alone in the view remains an outcast.
@@ -514,11 +508,50 @@ class ReplicationMachine(EntryLog):
             self.phase = Phase.NO_VIEW
             return True
         self._exclude(self.foreign_members)
-        self.outdated_hellos = {name: self._hellos[name] for name in outdated_members(self._hellos)}
-        for name in self.outdated_hellos:
-            self._outputs.append(fx.Report(severity="critical", code="release-too-old", fields={"node": name}))
-        self._exclude(self.outdated_hellos)
         return False
+
+    def _refuse_outdated_members(self) -> bool:
+        """Keep apart from the members below the floor (`floor`). Return whether that keeps this node out of the view."""
+        node, reported_hellos = self.identity.node, self.outdated_hellos
+        self.outdated_hellos = outdated_members(self._hellos)
+        if not self.outdated_hellos:
+            return False
+        for name in sorted(self.outdated_hellos.keys() - reported_hellos.keys()):
+            fields = {"node": name, "text": in_words(describe_refusal(name))}
+            self._outputs.append(fx.Report(severity="critical", code="release-too-old", fields=fields))
+        self.refusal = choose_refusal(self._hellos, node)
+        if self.refusal is Refusal.EXCLUDE:
+            self._exclude(self.outdated_hellos)
+            return False
+        self.phase = Phase.NO_VIEW
+        self.change_counter += 1
+        if self.refusal is Refusal.WITHDRAW:
+            self._send(entries.ShutdownDone(node=node))
+            return True
+        source = make_plan(self._hellos).source
+        self._outputs += self_fence_effects(self.state, node, self.identity.boot_id, self._hellos, source)
+        if self.refusal is Refusal.GIVE_UP:
+            self._leave_outdated_members(will_rejoin=True)
+        return True
+
+    def _leave_outdated_members(self, *, will_rejoin: bool) -> None:
+        self._abandon_view()
+        self.view = None
+        self._outputs.append(fx.ToEngine(request=group.LeaveRequest()))
+        if will_rejoin:
+            self._outputs.append(fx.SetTimer(name=REJOIN_TIMER, at=self._now + REJOIN_NS))
+
+    def _idle_excluded_nodes(self) -> tuple[str, ...]:
+        """Return the excluded members that run nothing, and therefore need no fencing."""
+        return (
+            *(name for name, hello in sorted(self.foreign_members.items()) if not hello.synced),
+            *(
+                name
+                for name, hello in self.outdated_hellos.items()
+                # A node that was lost with services is fenced, so that they can fail over.
+                if is_idle(hello) and not possibly_active_resources(self.state.cib, name)
+            ),
+        )
 
     def _exclude(self, members: Mapping[str, Hello]) -> None:
         self._excluded_ids |= {hello.node_id for hello in members.values()}
@@ -565,7 +598,7 @@ class ReplicationMachine(EntryLog):
         self._outputs += self_fence_effects(
             state, self.identity.node, self.identity.boot_id, self._hellos, self._plan.source
         )
-        idle_nodes = tuple(name for name, hello in sorted(self.foreign_members.items()) if not hello.synced)
+        idle_nodes = self._idle_excluded_nodes()
         establish_view_state(state, self._plan, self.view, self._decompressed_hellos(), self.identity.nodes, idle_nodes)
         self.has_state, self.has_blank_status = True, has_blank_status(self._hellos[self._plan.source])
         self._agreed_settings = agreed_settings(state.cib)

@@ -36,6 +36,7 @@ from quorate.model.state.disk_problems import is_unusable
 
 from .commits import AckScheduler, CommitTracker
 from .establish import SyncPlan, pick_dc
+from .floor import Refusal
 from .outbox import Outbox
 from .overlap_permits import build_mark_deletion
 from .saving import DiskSaver
@@ -93,8 +94,9 @@ class Replica:
         # The voting settings from the quorate.toml of each node seen since the local node started.
         self.voting_settings_by_node: VotingSettingsByNode = ()
         self.foreign_members: dict[str, Hello] = {}  # Members of this view whose state belongs to another cluster.
-        # Members of this view whose release is too old for the configuration.
+        # The members below the floor in the last view whose hellos were complete, and how this node refuses them.
         self.outdated_hellos: dict[str, Hello] = {}
+        self.refusal: Refusal | None = None
         # This node has been one of the `foreign_members` since its cluster software was started.
         self.is_outcast = False
         self.is_running_services: Callable[[], bool] = lambda: True
@@ -110,7 +112,6 @@ class Replica:
         # No other partition can have won that vote during the first `continuity_ms` of the view.
         self.continuity_ms = 0
         self._agreed_settings: AgreedSettings | None = None  # The cluster-wide settings that this node has applied.
-        self.marks_survivor = True  # False in recordings of earlier releases, which lack the disk writes for the mark.
         self.phase = Phase.NO_VIEW
         self.view: group.View | None = None
         self.epoch = 0
@@ -163,6 +164,11 @@ class Replica:
     @property
     def is_synced(self) -> bool:
         return self.phase is Phase.SYNCED
+
+    @property
+    def is_kept_out(self) -> bool:
+        """Whether this node will get no DC, because it cannot share a state with the other members."""
+        return self.is_outcast or self.refusal not in (None, Refusal.EXCLUDE)
 
     @property
     def synced_names(self) -> tuple[str, ...]:
@@ -437,7 +443,6 @@ class Replica:
         self._hellos = {}
         self.incident_shares = []
         self.foreign_members = {}
-        self.outdated_hellos = {}
         self._excluded_ids = frozenset()
         self._plan = None
         self._synced = {}

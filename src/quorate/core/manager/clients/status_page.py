@@ -21,6 +21,7 @@ from quorate.core.manager import arbiter_status
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.quorum.conditions import Presence
 from quorate.core.remotes.hosts import RemoteConnectionsView
+from quorate.core.replication.floor import describe_refusal
 from quorate.core.replication.guard import hide_internal_sets
 from quorate.core.replication.refuted import STILL_RUNNING_REASON, proven_outcome, result_reason
 from quorate.core.replication.state import ReplicatedState
@@ -345,7 +346,7 @@ class StatusReplyBuilder:
         for name in cluster.replica.foreign_members if cluster.replica is not None else ():
             yield say("manager.stranger", node=name)
         for name in cluster.replica.outdated_hellos if cluster.replica is not None else ():
-            yield say("manager.release-too-old", node=name)
+            yield describe_refusal(name)
         if self._link_facts.key_state is not None and (outdated_key_nodes := self._nodes_with_outdated_key()):
             yield say("manager.key-changes", nodes=outdated_key_nodes, epoch=self._link_facts.key_state.newest_epoch)
         if cluster.replica is not None and cluster.replica.is_disk_full:

@@ -44,8 +44,8 @@ SENTENCES: Mapping[str, str] = {
     ),
     "settings-open": "集群设置的更改尚未完成：{why}",
     "release-too-old": (
-        "{node} 运行的 quorate 版本较旧，不认识本集群的远程节点或 bundle：它收不到任何数据，也不计票。"
-        "请在那里安装新版本，然后重新启动"
+        "{node} 运行的版本早于 {release}，不能与本节点组成集群。请先逐个节点升级到 {release} 再继续升级，"
+        "或停止整个集群后再升级。然后在尚未加入的节点上重启 quorate"
     ),
     "outsider-notified": (
         "{age_s} 秒前收到已移除或未知节点（ID {id}，{address}）的心跳，已告知它不是集群成员。"

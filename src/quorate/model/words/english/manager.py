@@ -70,8 +70,9 @@ SENTENCES: Mapping[str, str] = {
     ),
     "settings-open": "A SETTINGS CHANGE IS NOT COMPLETE: {why}",  # a settings change is in progress
     "release-too-old": (
-        "{node} RUNS AN OLDER VERSION of quorate, which does not support this cluster's remote nodes or bundles: "
-        "it is excluded from the cluster. Install the new version there and restart it"
+        "{node} runs a release older than {release}, and cannot share a cluster with this node. Either upgrade node by "
+        "node through {release}, or upgrade with the whole cluster stopped. Then restart quorate on any node that has "
+        "not joined"
     ),
     "outsider-notified": (
         "A REMOVED OR UNKNOWN NODE (ID {id}, {address}) was heard {age_s} s ago, and was told that it is no member. If "

@@ -432,10 +432,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{node} holds the state of another cluster of this name and takes no part; if it is to belong here, stop it, move its state_dir "
         "away and start it again",
     ),
-    "release-too-old": (
-        "{node} runs an older version of quorate, which does not support the cluster's remote nodes or bundles, "
-        "and is excluded from the cluster; install the new version there and restart it",
-    ),
+    "release-too-old": ("{text}",),
     "resynchronise": ("This node resynchronizes its state from the other nodes: {cause}",),
     "configuration-behind": ("The configuration here was older ({had}) than the cluster's ({chosen}) and is replaced",),
     "configuration-lost": (

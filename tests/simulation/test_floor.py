@@ -1,0 +1,185 @@
+"""Joins beside the real code of other releases: the last one shares a state with this one, and an older one is refused."""
+
+from __future__ import annotations
+
+import copy
+from unittest import mock
+
+import pytest
+
+from quorate.core.replication import floor
+from quorate.model.messages import protocol
+from quorate.model.rule_versions import OLDEST_RELEASE
+from quorate.model.words import in_words
+from tests.releases import LAST_RELEASE, REFUSED_RELEASE
+from tests.simulation.mixed_releases import CURRENT, MixedCluster
+from tests.simulation.regressions import assert_catches
+from tests.unit.tools.served_cluster import SimulatedConnection, run_crm
+
+OLD = REFUSED_RELEASE
+WATCHDOG = '[watchdog]\ndevice = "/dev/watchdog"\ntimeout_ms = 5000\n'
+
+
+def stored_state(site: MixedCluster, name: str) -> object:
+    disk = site.nodes[name].machine.disk
+    return copy.deepcopy((disk.cib, disk.journal, disk.position, disk.lineage, disk.is_dirty, disk.forks))
+
+
+def assert_refuses(site: MixedCluster, name: str, old: str) -> None:
+    """Assert that a node's log and status have the same message, which names the old node and both ways to upgrade."""
+    texts = [text for node, text in site.refusals if node == name and text.startswith(old)]
+    assert len(texts) == 1, f"{name} has not refused {old} once"
+    assert f"through {OLDEST_RELEASE}" in texts[0] and "whole cluster stopped" in texts[0]
+    status = SimulatedConnection(site.cluster, name).ask(protocol.StatusQuery(serial=1), protocol.StatusReply)
+    assert texts[0] in map(in_words, status.banner_messages)
+
+
+def prefer_n1(site: MixedCluster) -> None:
+    assert run_crm(site.cluster, "n1", "configure location home web inf: n1")[0] == 0
+
+
+def old_cluster_without_last_node(size: int, **arguments) -> tuple[MixedCluster, str]:
+    """Return a running old cluster, and its node that was shut down and has got the current release."""
+    site, name = MixedCluster(*[OLD] * size, **arguments), f"n{size}"
+    site.boot()
+    site.shut_down(name)
+    site.install(name, CURRENT)
+    site.service_events.clear()
+    return site, name
+
+
+def join_old_cluster(size: int = 2, *, is_alone_first: bool = False, **arguments) -> None:
+    site, name = old_cluster_without_last_node(size, **arguments)
+    owners = site.owners
+    if is_alone_first:
+        site.isolate(name)
+        site.boot(name, wait_s=10)
+    before = stored_state(site, name)
+    site.isolate()
+    site.boot(name, wait_s=45)
+    assert not site.nodes[name].manager.situation.synced, "it has joined"
+    assert_refuses(site, name, "n1")
+    assert (site.fenced, site.service_events, site.owners) == ([], [], owners)
+    assert stored_state(site, name) == before
+    assert site.presence(name, seen_by="n1") == "left" and site.nodes["n1"].manager.situation.rights.may_take_over
+    site.shut_down(name)
+
+
+@pytest.mark.parametrize("is_alone_first", [False, True])
+@pytest.mark.parametrize("size", [2, 3])
+def test_a_new_node_stays_out_of_an_old_cluster_and_is_not_fenced(size: int, is_alone_first: bool) -> None:
+    join_old_cluster(size, is_alone_first=is_alone_first)
+
+
+def test_no_watchdog_fires_when_a_new_node_stays_out() -> None:
+    join_old_cluster(3, tables=WATCHDOG)
+
+
+def test_a_node_without_the_floor_is_caught() -> None:
+    assert_catches(mock.patch.object(floor, "OLDEST_RULES", 0), join_old_cluster, "it has joined")
+
+
+@pytest.mark.parametrize("size", [2, 3])
+def test_an_old_node_that_boots_beside_a_new_cluster_is_excluded_and_not_fenced(size: int) -> None:
+    site, name = MixedCluster(*[CURRENT] * size), f"n{size}"
+    site.boot()
+    site.shut_down(name)
+    site.install(name, OLD)
+    site.service_events.clear()
+    before = stored_state(site, name)
+    site.boot(name, wait_s=45)
+    assert_refuses(site, "n1", name)
+    assert (site.fenced, site.service_events) == ([], [])
+    assert run_crm(site.cluster, "n1", "configure primitive db ocf:heartbeat:Service")[0] == 0
+    site.wait(10)
+    assert len(site.cluster.owners("db")) == 1 and name not in site.cluster.owners("db")
+    assert not site.nodes[name].manager.situation.synced and stored_state(site, name) == before
+    site.isolate(name)
+    site.wait(30)
+    assert not site.fenced and not site.nodes[name].machine.services
+
+
+@pytest.mark.parametrize("first", ["n1", "n3"])
+@pytest.mark.parametrize(
+    "commits", [(CURRENT, CURRENT, OLD), (CURRENT, OLD, OLD)], ids=["new-majority", "old-majority"]
+)
+def test_after_a_cold_start_the_majority_runs_and_fences_nobody(commits: tuple[str, ...], first: str) -> None:
+    site = MixedCluster(*commits)
+    site.boot(first, wait_s=5)
+    site.boot(wait_s=45)
+    assert_refuses(site, "n1", "n3")
+    assert not site.fenced and len(site.owners) == 1
+    assert commits[int(site.owners[0][1]) - 1] == commits[1]
+
+
+@pytest.mark.parametrize("size", [2, 3])
+def test_a_node_that_crashes_into_the_new_release_keeps_its_service_and_goes_back(size: int) -> None:
+    site = MixedCluster(*[OLD] * size)
+    site.boot()
+    (name,) = site.owners
+    site.service_events.clear()
+    site.install(name, CURRENT)
+    site.wait(45)
+    assert_refuses(site, name, "n2" if name == "n1" else "n1")
+    assert (site.fenced, site.service_events, site.owners) == ([], [], [name])
+    site.install(name, LAST_RELEASE)
+    site.wait(30)
+    assert len(site.nodes[name].manager.situation.online) == size and not site.fenced and len(site.owners) == 1
+
+
+def test_a_node_waits_while_the_last_release_admits_an_old_node() -> None:
+    site = MixedCluster(CURRENT, LAST_RELEASE, LAST_RELEASE)
+    site.boot()
+    prefer_n1(site)
+    site.shut_down("n3")
+    site.install("n3", OLD)
+    site.service_events.clear()
+    site.boot("n3", wait_s=45)
+    assert_refuses(site, "n1", "n3")
+    assert (site.fenced, site.service_events, site.owners) == ([], [], ["n1"])
+    site.nodes["n3"].power_off()
+    site.install("n3", CURRENT)
+    site.wait(30)
+    assert site.nodes["n1"].manager.situation.online == ("n1", "n2", "n3") and site.owners == ["n1"]
+
+
+def test_a_minority_with_an_old_node_stops_its_service() -> None:
+    site = MixedCluster(CURRENT, *[LAST_RELEASE] * 4)
+    site.boot()
+    prefer_n1(site)
+    site.shut_down("n5")
+    site.install("n5", OLD)
+    site.boot("n5")
+    assert site.owners == ["n1"]
+    for name in ("n2", "n3", "n4"):
+        site.nodes[name].power_off()
+    site.wait(5)
+    assert not site.owners
+
+
+@pytest.mark.parametrize("commits", [(CURRENT, LAST_RELEASE, CURRENT), (LAST_RELEASE, CURRENT, LAST_RELEASE)])
+def test_the_last_release_agrees_on_the_state(commits: tuple[str, ...]) -> None:
+    site, client = MixedCluster(*commits), f"n{commits.index(CURRENT) + 1}"
+
+    def assert_agreement() -> None:
+        site.wait(30)
+        managers = [node.manager for node in site.nodes.values()]
+        assert all(len(manager.situation.online) == 3 for manager in managers) and len(site.owners) == 1
+        assert len({manager.state.digest() for manager in managers}) == 1
+
+    site.boot()
+    assert_agreement()
+    site.cluster.crash_service(site.owners[0], "web")
+    assert_agreement()
+    for line in ("resource cleanup web", "node standby n3", "resource refresh", "node online n3"):
+        assert run_crm(site.cluster, client, line)[0] == 0
+        assert_agreement()
+    for name in site.nodes:
+        site.nodes[name].kill_manager()
+        assert_agreement()
+        site.nodes[name].power_off()
+        assert_agreement()
+        site.shut_down(name)
+        site.boot(name, wait_s=0)
+        assert_agreement()
+    assert site.fenced == list(site.nodes) and not site.refusals
