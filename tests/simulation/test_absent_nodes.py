@@ -7,13 +7,12 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.core.scheduler import unpack
 from quorate.diagnosis.prediction import NodesStop, predict
-from quorate.model import entries
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from tests.campaigns.daily.reload_scenarios import set_reload_mark
 from tests.campaigns.daily.run import SimulatedDay
 
-from .day_states import live_state, serving_places, settle
+from .day_states import live_state, settle
 
 SEED = 1  # Its cluster has three members.
 GROUP = ("first", "second")
@@ -110,13 +109,6 @@ def test_the_clock_of_the_leaving_node_does_not_change_the_limit(ahead_s: int) -
     day.wait(300_000, 300_000)
     settle(day)
     assert len(places(day) - {"n2"}) == 1 and not locks(day)
-
-
-def test_an_earlier_release_records_no_lock(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(entries, "RULES", entries.SHUTDOWN_LOCKS - 1)
-    day = start_cluster("n2", "shutdown-lock=true")
-    stop(day, "n2")
-    assert "first" in serving_places(day) and not locks(day)
 
 
 @pytest.mark.parametrize("home", ["n2", "edge"])

@@ -15,7 +15,7 @@ from quorate.console.reading.status import build_console_status
 from quorate.core import events as ev
 from quorate.core.executor.monitors import RecurringMonitors
 from quorate.core.executor.watched_starts import WatchedStarts
-from quorate.core.manager import Manager, ManagerConfiguration
+from quorate.core.manager import ManagerConfiguration
 from quorate.core.scheduler.revisions import waived_bans
 from quorate.model.cib import crash_loops
 from quorate.model.dates.zones import UTC, LocalTime
@@ -318,13 +318,6 @@ def test_the_explanation_says_that_the_ban_of_a_dead_unit_yields():
     site.wait(15)
     exit_code, output = run_crm(site, "n2", "app", "explain")
     assert exit_code == 0 and "or no other node can run it" in output
-
-
-def test_a_start_is_not_watched_beside_an_older_release():
-    with mock.patch.object(Manager, "_supports_watches", lambda _: False):
-        site = Site(0, ["n1"], on_fail="restart")
-        site.wait(30)
-    assert set(site.hosts_of("app")) == {"n1"}
 
 
 def test_a_verdict_that_a_stall_delays_still_moves_the_unit():

@@ -3,14 +3,14 @@
 from unittest import mock
 
 from quorate.core.remotes.hosts import RemoteConnections
-from quorate.model import entries
-from quorate.model.cib import clearing
+from quorate.model.cib import clearing, status
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import ServiceDies
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 
-WITH_FORMER_RULE = mock.patch.object(entries, "FAILED_MIGRATIONS", entries.RULES + 1)
+WITHOUT_PROBE = mock.patch.object(clearing, "_is_final_migration", lambda record: False)
+WITH_STALE_MONITORS = mock.patch.object(status, "drop_monitors", lambda cib, node, resource: False)
 
 
 def fail_migration(on_fail, *, step):
@@ -45,7 +45,7 @@ def test_a_guest_that_has_died_on_the_source_starts_again():
         clean_up(cluster)
         assert cluster.owners("vm"), "down"
 
-    assert_catches(WITH_FORMER_RULE, scenario, "down")
+    assert_catches(WITHOUT_PROBE, scenario, "down")
 
 
 def test_a_guest_is_monitored_again_when_the_failure_has_expired():
@@ -58,7 +58,7 @@ def test_a_guest_is_monitored_again_when_the_failure_has_expired():
             "resource=vm node=n1 operation=monitor result=not running" in line for line in cluster.world.trace
         ), "blind"
 
-    assert_catches(WITH_FORMER_RULE, scenario, "blind")
+    assert_catches(WITH_STALE_MONITORS, scenario, "blind")
 
 
 def test_a_guest_that_has_arrived_despite_the_failure_is_found_on_the_target():
@@ -67,7 +67,7 @@ def test_a_guest_that_has_arrived_despite_the_failure_is_found_on_the_target():
         assert "vm was found running on n2" in clean_up(cluster), "not probed"
         assert cluster.owners("vm") == ["n2"]
 
-    assert_catches(WITH_FORMER_RULE, scenario, "not probed")
+    assert_catches(WITHOUT_PROBE, scenario, "not probed")
 
 
 def test_a_guest_that_has_been_recovered_keeps_its_history():

@@ -10,7 +10,6 @@ from quorate.core.fencing import device_times, power_evidence, race_delays, race
 from quorate.core.fencing.last_owners import SharedLoadTracker
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.rounds import ViewChangeProtocol
-from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -278,13 +277,6 @@ def hang_active_node(pair):
 )
 def test_a_long_token_lengthens_the_delay_only_without_anchors(parameters, options, engine, command_s):
     assert command_s - 1 < hang_active_node(patient_pair(2, parameters, options, engine)) < command_s + 0.1
-
-
-def test_the_delay_counts_two_whole_tokens_until_both_nodes_are_upgraded(monkeypatch):
-    monkeypatch.setattr(entries, "PATIENCE", entries.RULES + 1)
-    pair = patient_pair(engine="views")
-    assert status(pair.cluster).fence_race.second_after_ms == 26_000
-    assert hang_active_node(pair) == pytest.approx(32.5, abs=0.1)
 
 
 def test_a_node_that_resumes_before_the_standbys_turn_is_readmitted():

@@ -16,13 +16,11 @@ from quorate.core import events as ev
 from quorate.core.controller import requests
 from quorate.core.executor import early_monitors, own_probes
 from quorate.core.manager import healing
-from quorate.core.replication.machine import ReplicationMachine
 from quorate.core.scheduler import conditions
 from quorate.core.scheduler.configuration import ties
 from quorate.core.scheduler.order import collectives, planner
 from quorate.core.scheduler.placement import choice, readiness
 from quorate.core.scheduler.state import histories
-from quorate.model import entries
 from quorate.model.alerts import AlertQueued
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND
@@ -622,14 +620,6 @@ def test_an_address_that_was_probed_together_with_a_free_one_still_waits_for_its
     cluster.heartbeat_cut().inject(cluster)
     cluster.wait(3)
     assert (cluster.serving_node, cluster.owners("other")) == ("n2", ["n1"])
-
-
-def test_nothing_expires_beside_an_older_member() -> None:
-    def members_older_than(_: object, version: int) -> tuple[str, ...]:
-        return ("n1",) if version >= entries.HEALING else ()
-
-    with mock.patch.object(ReplicationMachine, "members_older_than", members_older_than):
-        keep_the_ban()
 
 
 def test_a_fail_count_expires_without_a_restart() -> None:

@@ -17,8 +17,8 @@ from quorate.core.incidents import hindsight
 from quorate.core.incidents.configuration import LiveConfiguration
 from quorate.core.incidents.record import IncidentRecord
 from quorate.core.manager.incident_facts import LiveFactReader
+from quorate.core.manager.incidents import IncidentKeeper
 from quorate.diagnosis.doctor import summarize_health
-from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.incidents import IncidentCause, select_incident
@@ -87,8 +87,8 @@ def fail_in_a_restart() -> None:
     assert incident.change is None and incident.cause is IncidentCause.ACTION_FAILED, "a change is blamed"
 
 
-def be_fenced_by_an_earlier_release() -> None:
-    with mock.patch.object(entries, "RULES", entries.PATIENCE):
+def be_fenced_by_a_node_that_shares_no_record() -> None:
+    with mock.patch.object(IncidentKeeper, "_send_share", lambda *_, **__: []):
         story = Story()
         story.cluster.devices[DEVICE] = FenceDevice(duration_range_ns=(4 * SECOND, 5 * SECOND))
         story.cut(node := story.served_by("mail"))
@@ -107,7 +107,12 @@ def be_fenced_by_an_earlier_release() -> None:
         ((FailureOnsetTracker, "has_come_back"), lambda *_: False, restart_by_hand, "no outage"),
         ((LiveFactReader, "_note_check"), lambda *_: None, crash_in_maintenance, "the downtime"),
         ((LiveConfiguration, "may_affect"), lambda *_: True, fail_in_a_restart, "a change is blamed"),
-        ((hindsight, "correct_own_loss"), lambda stored, *_: stored, be_fenced_by_an_earlier_release, "the wrong node"),
+        (
+            (hindsight, "correct_own_loss"),
+            lambda stored, *_: stored,
+            be_fenced_by_a_node_that_shares_no_record,
+            "the wrong node",
+        ),
     ],
 )
 def test_a_mutant_is_caught(

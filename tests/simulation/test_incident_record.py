@@ -18,7 +18,6 @@ from quorate.core.recording import moments
 from quorate.core.recording.masked import mask_recording
 from quorate.core.recording.restoring import restore_manager
 from quorate.core.replication.refuted import STILL_RUNNING_REASON
-from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, IncidentCause, select_incident
 from quorate.model.state.incidents import StoredRecord, decode_record
@@ -222,15 +221,6 @@ def test_a_bug_in_the_record_does_not_stop_a_recovery() -> None:
     with mock.patch.object(IncidentRecord, "add", side_effect=KeyError):
         story.crash()
     assert story.cluster.owners("mail") and story.ask("n1") is None
-
-
-def test_an_earlier_release_is_sent_no_record() -> None:
-    with mock.patch.object(entries, "RULES", entries.PATIENCE):
-        story = Story()
-        story.crash()
-    assert len(story.agree()) == 1 and "quorate-incidents" not in repr(
-        [effect for effect in story.list_effects("n1") if isinstance(effect, fx.ToEngine)]
-    )
 
 
 @pytest.mark.parametrize("seed", [pytest.param(n, marks=() if n == 7 else pytest.mark.soak) for n in range(22)])

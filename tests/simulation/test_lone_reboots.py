@@ -9,7 +9,6 @@ import pytest
 
 from quorate.core.replication import establish, machine
 from quorate.core.replication.state import ReplicatedState
-from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -122,15 +121,6 @@ def test_the_status_survives_a_newer_configuration_of_the_rebooted_node() -> Non
         assert len({node.manager.state.digest() for node in story.nodes.values()}) == 1
 
     assert_catches(mock.patch.object(establish, "_pick_status_source", lambda _, newest: newest), play, "healthy node")
-
-
-def test_members_agree_on_one_source_beside_an_earlier_release() -> None:
-    with mock.patch.object(entries, "RULES", entries.SEPARATE_STATUS - 1):
-        story = reboot_alone()
-        force_option(story)
-        with mock.patch.object(ReplicatedState, "adopt_configuration", side_effect=AssertionError):
-            story.heal()
-    assert story.nodes["n3"].manager.state.cib.find_id("limit") is not None
 
 
 def test_the_status_survives_the_revocation_of_another_ticket() -> None:

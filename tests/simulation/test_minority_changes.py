@@ -10,7 +10,6 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.core.replication import provisional
 from quorate.core.replication.entry_log import EntryLog
-from quorate.model import entries
 from quorate.model.settings.agreed import agreed_settings
 from quorate.model.settings.changes import remove_node
 
@@ -81,13 +80,6 @@ def test_a_change_of_the_majority_wins():
     assert run_crm(outage.cluster, "n2", "configure location two web 1: n1")[0] == 0
     boot(outage, "n1")
     assert list_constraints(outage) == ["two"]
-
-
-def test_no_member_takes_the_offer_beside_an_earlier_release():
-    outage = change_and_swap(leave_n1_alone(3))
-    with mock.patch.object(entries, "RULES", entries.CONFIRMED_RIVALS):
-        boot(outage, "n1")
-    assert not list_constraints(outage)
 
 
 def test_the_offer_is_repeated_if_no_majority_has_stored_it():

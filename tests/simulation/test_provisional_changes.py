@@ -14,7 +14,6 @@ from quorate.core.replication import establish, machine, provisional, saving
 from quorate.core.replication.entry_log import EntryLog
 from quorate.core.replication.state import ReplicatedState
 from quorate.diagnosis.doctor import objection_to_reload
-from quorate.model import entries
 from quorate.model.messages.protocol import AttributeSet
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.settings.agreed import agreed_settings
@@ -316,16 +315,6 @@ def test_a_deletion_waits_where_a_lost_node_can_be_presumed_off(tables):
         assert "--confirm n2" in front.crm("-F configure delete web")[1], "was deleted"
 
     assert_catches(mock.patch.object(overlap_changes, "_demands_power_off", lambda _: True), scenario, "was deleted")
-
-
-def test_the_rules_of_an_earlier_release_take_the_change_and_allow_no_new_one():
-    front = Front(2)
-    front.power_off("n2")
-    front.mark("n1", "one")
-    with mock.patch.object(entries, "RULES", entries.INCIDENTS):
-        assert front.reunite() == {"one"}
-        front.power_off("n2")
-        assert front.crm("resource stop web")[0]
 
 
 @pytest.mark.parametrize("seed", [0, 1, 7, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(8, 100))])

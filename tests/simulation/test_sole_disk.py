@@ -11,7 +11,6 @@ from quorate.core.manager.clients import fencing_repairs, logged_requests
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication import saving
 from quorate.core.replication.replica import Replica
-from quorate.model import entries
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import CibChange
@@ -241,13 +240,6 @@ def test_a_disk_with_the_mark_of_a_last_survivor_is_still_needed():
     outage.heal()
     outage.wait(10)
     assert write(outage.cluster, "ASYNC") == RC_IO_ERROR
-
-
-def test_both_disks_are_needed_under_earlier_rules():
-    with mock.patch.object(entries, "RULES", entries.SOLE_DISK - 1):
-        cluster = Outage(2).cluster
-        DiskFull(node="n2").begin(cluster)
-        assert write(cluster, "DISCONNECT") in FAILURES
 
 
 def lose_standby_and_its_device(*commands):

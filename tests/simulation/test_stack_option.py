@@ -4,7 +4,7 @@ from unittest import mock
 
 import pytest
 
-from quorate.model import entries
+from quorate.core.manager import own_options
 from quorate.model.cib.options import STACK_OPTION, literal_option_values
 from tests.simulation.outages import Outage
 
@@ -19,7 +19,7 @@ def forbid_stops(outage):
 
 
 def test_an_upgrade_corrects_it():
-    with mock.patch.object(entries, "RULES", entries.STACK_NAME - 1):
+    with mock.patch.object(own_options, "STACK", "quorate"):
         outage = Outage(3, f"-F configure property {STACK_OPTION}=quorate")
     forbid_stops(outage)
     values, epoch = read_option(outage)

@@ -7,7 +7,7 @@ from unittest import mock
 
 import pytest
 
-from quorate.model import entries
+from quorate.core.replication import apply
 from quorate.model.cib import Cib, acl
 from quorate.model.ids import SECOND
 from quorate.tools.monitor.headlines import format_fixed_line
@@ -54,12 +54,12 @@ def test_a_failed_migration_is_shown_until_the_same_step_succeeds() -> None:
     assert site.cluster.owners("vm") == ["n1"] and not read_failures(site)
 
 
-def test_the_copy_of_a_failed_migration_needs_its_rule_and_changes_no_action() -> None:
+def test_the_copy_of_a_failed_migration_changes_no_action() -> None:
     def list_actions(site: Site) -> list[str]:
         site.run("resource cleanup vm", "resource move vm n2")
         return re.findall(r"ended vm \w+: \d+", "\n".join(site.cluster.world.trace))
 
-    with mock.patch.object(entries, "KEPT_MIGRATION_FAILURES", entries.RULES + 1):
+    with mock.patch.object(apply, "update_failed_migration", lambda cib, result: None):
         site = fail_migration("migrate_to")
         assert b"failed-migration" not in site.status().cib
         former_actions = list_actions(site)

@@ -5,8 +5,6 @@ from unittest import mock
 import pytest
 
 from quorate.core.manager.silences import SilenceTracker
-from quorate.core.replication.replica import Replica
-from quorate.model.entries import PATIENCE
 from quorate.model.ids import SECOND
 from tests.simulation.regressions import assert_catches, without_forwarding
 from tests.simulation.watchdog_cluster import LOCK, WatchdogCluster
@@ -110,16 +108,3 @@ def test_the_usual_timeout_of_diskless_sbd_is_met_without_a_warning():
     assert "(set by stonith-watchdog-timeout)" in cluster.crm("status")
     cluster.cut("n1")
     assert await_failover(cluster) < TOKEN_MS / 1_000 + 10
-
-
-def test_the_promise_allows_for_the_rare_heartbeats_of_an_earlier_release_until_it_is_upgraded():
-    def promised_ms():
-        return cluster.nodes["n1"].manager._cluster.promises.binding_promise.off_ms
-
-    with mock.patch.object(Replica, "members_older_than", lambda _, rules: ("n3",) if rules >= PATIENCE else ()):
-        cluster = make_cluster()
-        assert promised_ms() == 11_750
-    cluster.nodes["n3"].power_off()
-    cluster.nodes["n3"].boot()
-    cluster.wait(20)
-    assert (promised_ms(), cluster.reset) == (9_000, [])

@@ -24,7 +24,6 @@ from quorate.model.encoding.decoding import decoded
 from quorate.model.ids import ViewId
 from quorate.model.self_fencing.promises import Promise
 from quorate.model.sentences import Sentence
-from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import message_or_fallback
 
 # The epochs of views with a majority are multiples of this. Other views get the consecutive epochs in between.
@@ -49,86 +48,6 @@ class Position(msgspec.Struct, frozen=True, array_like=True, order=True):
 
 # The first CIB's position in the replicated log: after the empty state, and before anything that a cluster writes.
 INITIAL_POSITION = Position(0, 1)
-
-
-# Rule versions. All members must apply entries in the same way, so each change to those rules has a version number, and
-# is used only once all members support it. Each constant below is the version that introduced the behaviour in its
-# comment. Several can have the same value.
-#
-# Version 1 added remote nodes and the adaptive token timeout.
-REMOTE_NODES = 1
-HANDOVERS = 2  # A node's history stays valid when `quorate reload` replaces its manager.
-# When a node returns from another partition, the remote nodes that it was connected to are probed again. Also, a
-# cancelled monitor is not shown as pending.
-TRUE_HISTORIES = 3
-# Resources are probed on a node that was believed to be powered off and returns without a reboot.
-RETURNS_ALIVE = 4
-AWAITED_REMOTES = 5  # A remote node that has left is not connected until it answers again.
-# If a fence device reported a node as off and the node returns without a reboot, the device is recorded as unreliable.
-# Also, a pending probe alone no longer means that a resource may run on a node that leaves.
-REFUTED_FENCINGS = 6
-ORDERS_END = 7  # If a node reboots while it is being fenced, the fencing still runs to completion.
-# If a resource's agent has done nothing but fail on a node since its boot, the resource is not assumed to run there.
-UNSEEN_FAILURES = 7
-MEASURED_FENCINGS = 7  # The state records how long a fence device took.
-# For an agent that has only failed since boot, the history records how often it was retried, and when by the DC's
-# clock.
-COUNTED_QUESTIONS = 8
-# The state records, with its message code, why an action failed and why a node is or is not fenced.
-LOCALIZED_REASONS = 8
-# A probe that began before a migration to its node does not show whether the resource has arrived.
-OUTDATED_PROBES = 8
-# Programs such as Patroni keep leader keys in quorate's etcd-compatible store. When two partitions race to fence each
-# other, holding such a key gives the same advantage as running a service.
-WON_KEYS = 8
-# For planned failover tests (drills), a node can be asked whether it could start a service.
-DRILLS = 8
-# A rolling update is stored in an internal property set, and the scheduler obeys it: it drains the node that is being
-# updated.
-UPDATES = 8
-BUNDLES = 8  # The containers of bundles are guest nodes, and run their primitive.
-FORMER_NAMES = 9  # A node that joins under the name that it had before a rename brings no history.
-# Nodes state self-fencing promises (`PromiseStated`). Also, an absent node that was known to be stopped counts as lost
-# again if it may have obtained an arbiter's grant since (`ArbiterGrant.no_longer_known_stopped`).
-PROMISES = 10
-# Only members decide which attributes are private on members. A remote node decides that for itself alone.
-MEMBERS_PRIVACY = 11
-SHUTDOWN_LOCKS = 12  # The status section records which resources wait for a node that has shut down.
-LOST_HISTORIES = 12  # A cleanup keeps the history of a node that is lost and not fenced.
-# The delay in a fence race counts disabled devices and the stored times of fence agents, and may be counted from the
-# last heartbeats.
-STORED_FENCE_TIMES = 13
-FABRIC_FENCES = 14  # A node that keeps running refutes no fabric device, whatever its agent.
-CONFIGURED_TURNS = 15  # The turns of a fence race follow from the configuration, and each covers a whole topology.
-# A failed probe does not make a possibly running resource count as never started.
-WATCHDOGS = 16  # A leaving node stays until the members that self-fence can do without its vote.
-PATIENCE = 17  # Waits no longer grow with multiples of the token, and a member may lack a usable state disk.
-INCIDENTS = 18  # The members exchange their incident records.
-HEALING = 19  # Harmless services recover by themselves, and may be changed provisionally while a node is lost.
-CONFIRMED_RIVALS = 20  # A minority that is told that a member is off probes the remote nodes again.
-STACK_NAME = 21  # The DC keeps `cluster-infrastructure` at `corosync`.
-PLAIN_TURNS = 21  # The second node of a fence race skips no turn for a new link fault, and any meeting ends a race.
-SOLE_DISK = 21  # The only working disk of a pair stores the attributes of agents.
-REQUESTED_NOTICES = 21  # Clones are notified only of the role changes that the cluster has requested.
-SEPARATE_STATUS = 21  # A view may take its configuration from one member, and its status from another.
-SURVIVOR_ATTRIBUTES = 21  # The attributes of agents do not wait for a fencing.
-NODE_CORES = 21  # The status section records the CPU cores of each node.
-LATE_REMOTE_RESULTS = 21  # An action that fails because its remote node has been fenced is not recorded.
-RESOLVED_ON_FAIL = 21  # Rules, scores and references decide whether `on-fail=ignore` keeps a failure from counting.
-CRASH_LOOPS = 21  # The status section counts crashes, and a start may fail after its success.
-MINORITY_OFFERS = 21  # A majority that has changed nothing takes the changes that a minority has committed.
-WHOLE_DENIALS = 21  # An ACL denial covers whole elements, even if it or a grant names an attribute.
-FAILED_MIGRATIONS = 21  # A failed migration shows no monitor as running, and its cleanup is followed by a probe.
-MACHINE_KINDS = 22  # The status section records whether each node is a physical or a virtual machine.
-FENCE_OUTCOMES = 22  # The result of a fencing says what it proves about the target.
-KEPT_MIGRATION_FAILURES = 22  # The status section keeps a failed migration after the guest has been recovered.
-CLEARED_MONITORS = 22  # A cleanup that keeps the history of a remote node still removes the monitors that it cancels.
-SPLIT_MIGRATIONS = 22  # A guest whose migration has ended during a split is probed on its target.
-PAST_FAILURES = 22  # A reload drops the record of a monitor's failure that is over, and marks any other.
-FORK_BRANCHES = 22  # The lineages show where forced changes branch off.
-REQUEST_BATCHES = 22  # The DC of a large view sends its requests for actions in batches.
-# The newest rule version that this release supports. Each shared setting has a rule version too.
-RULES = max(MACHINE_KINDS, *(key.rules for key in SHARED_KEYS.values()))
 
 
 # A node that was taken for off in a view which no majority had stored: (term, node, digest of the view's members).
@@ -168,8 +87,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     voters: tuple[str, ...] = ()  # The current voters as far as it knows; empty means all nodes.
     majority: int = 0  # The number of their votes that make a majority.
     # The cluster settings are the parts of quorate.toml that all nodes share. This is the version number of those that
-    # the sender has accepted: 0 for none, -1 from a release without shared settings.
-    settings_epoch: int = -1
+    # the sender has accepted: 0 for none.
+    settings_epoch: int = 0
     identity: str = ""  # The identity of the cluster to which those settings belong.
     file: bytes = b""  # The settings in its own file, if they differ (`model.settings.agreed`, JSON).
     # The voters according to the settings, as (votes by node, majority). During a settings change there is more than
@@ -178,7 +97,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     # Each node's quorum configuration, as (node, description), so that disagreements can be detected. It has an entry
     # for the sender. Until settings are agreed, it also covers the other nodes that the sender has met.
     counts: tuple[tuple[str, str], ...] = ()
-    rules: int = 0  # The newest rule version that it supports (`RULES`); 0 from a release that knows none.
+    rules: int = 0  # The newest rule version that it supports (`model/rule_versions`).
     # From a new manager: the resources that may run on its node, according to what the previous manager left behind.
     active: tuple[str, ...] = ()
     # Its floor (`OLDEST_RULES`). Up to 0.5.0, this was a lower number that counted only together with a field `admits`.
@@ -218,7 +137,7 @@ class Synced(msgspec.Struct, frozen=True, kw_only=True, tag="synced"):
     """A member reports that it has the view's starting state on disk and has promised `epoch`.
 
     With `disk_problem` (see `model/state/disk_problems`), it claims both only for its memory. The member repeats the
-    message whenever that field changes. Both need the rule version `PATIENCE`.
+    message whenever that field changes.
     """
 
     view: ViewId
@@ -250,10 +169,7 @@ class Proceed(msgspec.Struct, frozen=True, kw_only=True, tag="proceed"):
 
 
 class IncidentsShared(msgspec.Struct, frozen=True, kw_only=True, tag="incidents"):
-    """A member's incident record at the start of the view, or a part of it. It is no entry, and nothing waits for it.
-
-    It is sent only if all members support the rule version `INCIDENTS`.
-    """
+    """A member's incident record at the start of the view, or a part of it. It is no entry, and nothing waits for it."""
 
     rank: tuple[int, ...]  # See `core/incidents/merging`.
     incidents: bytes  # See `model/state/incidents`.
@@ -584,7 +500,7 @@ class PromiseStated(msgspec.Struct, frozen=True, kw_only=True, tag="promise"):
     """A node states its self-fencing promise: it will reset itself within a given time when it is cut off.
 
     The other nodes can then fail over after that time without a fence device. This is unrelated to promising an epoch.
-    With `is_assumed`, the node withdraws its promise and follows the cluster options, as earlier releases do.
+    With `is_assumed`, the node withdraws its promise and follows the cluster options.
     """
 
     node: str
@@ -604,7 +520,7 @@ class LineageOpened(msgspec.Struct, frozen=True, kw_only=True, tag="lineage"):
     """Begins a new lineage in a view that has no majority of the nodes, so that an arbiter can record that lineage.
 
     Without this entry, such a view begins its lineage only with its first configuration change.
-    Since `SOLE_DISK`, a pair with one working disk uses it too.
+    A pair with one working disk uses it too.
     """
 
 
@@ -640,7 +556,7 @@ class StopSignal(msgspec.Struct, frozen=True, kw_only=True):
 class ShutdownAsked(msgspec.Struct, frozen=True, kw_only=True, tag="shutdown"):
     """A node wants to leave the cluster, so its resources must be moved away.
 
-    It received a `signal`, or a `user` gave the command. Earlier releases send neither field, and ignore both.
+    It received a `signal`, or a `user` gave the command.
     """
 
     node: str
@@ -656,20 +572,14 @@ class ShutdownDone(msgspec.Struct, frozen=True, kw_only=True, tag="left"):
 
 
 class LeaveConsented(msgspec.Struct, frozen=True, kw_only=True, tag="leave-consent"):
-    """A member can do without the votes of the nodes that were let go up to this index of the view's log.
-
-    It is sent only if all members support the rule version `WATCHDOGS`.
-    """
+    """A member can do without the votes of the nodes that were let go up to this index of the view's log."""
 
     node: str
     index: int
 
 
 class SilenceStated(msgspec.Struct, frozen=True, kw_only=True, tag="silence"):
-    """A member says for how long it has not heard each node outside the view, by node id.
-
-    It is sent only if all members support the rule version `PATIENCE`.
-    """
+    """A member says for how long it has not heard each node outside the view, by node id."""
 
     node_id: int
     silences_ms: tuple[tuple[int, int], ...]

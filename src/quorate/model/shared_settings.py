@@ -19,9 +19,9 @@ class SharedKey(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     text: str  # for the reference page
-    # The version of the replication protocol (see `model.entries`) that introduced this setting. The setting keeps
-    # its default until all members support that version.
-    rules: int
+    # The rule version that introduced this setting (`model/rule_versions`), or 0 if the floor's release has it. The
+    # setting keeps its default until all members support that version.
+    rules: int = 0
     minimum: int | None = None
     maximum: int | None = None
     values: tuple[Any, ...] = ()  # empty: any value is allowed
@@ -47,7 +47,6 @@ class SharedSettings(msgspec.Struct, frozen=True, kw_only=True):
         SharedKey(
             text="Lets the token timeout shrink from `token_ms` to this value (200 or more) while heartbeats "
             "are steady. 0 disables this. The engine `corosync` ignores it.",
-            rules=1,
             minimum=0,
             maximum=30_000,
             during_change=longer_or_off,

@@ -289,7 +289,7 @@ def reload_forgets() -> list[Any]:
 @mutant("a reloaded manager is assumed to still run its monitors", "reload")
 def reload_keeps_monitors() -> list[Any]:
     """Assume that a reloaded manager still runs its recurring monitors."""
-    return [mock.patch.object(establish, "hand_over_history", lambda cib, node, active, trust_migrations: None)]
+    return [mock.patch.object(establish, "hand_over_history", lambda cib, node, active: None)]
 
 
 @mutant("new transitions and their stops do not wait for probes", "restart-manager refresh", "chain")
@@ -336,7 +336,7 @@ def orphan_without_parameters() -> list[Any]:
 @mutant("a service counts as running on a node where its agent has only failed since boot", "late-daemon", "plain")
 def failed_probe_condemns() -> list[Any]:
     """Treat a resource as active on a node where every probe of it since boot has failed."""
-    return [mock.patch.object(unseen, "never_seen_marks_for", lambda cib, entry, counts_probes: {})]
+    return [mock.patch.object(unseen, "never_seen_marks_for", lambda cib, entry: {})]
 
 
 @mutant("the cluster waits forever for an agent whose probes keep failing", "never-ready", "plain")

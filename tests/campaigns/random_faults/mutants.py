@@ -297,8 +297,8 @@ def fence_without_right() -> list[Any]:
 def no_grace() -> list[Any]:
     original = establish_module._mark_absent
 
-    def mark_absent(state: Any, name: str, view: group.View, rules: int) -> None:
-        original(state, name, view, rules)
+    def mark_absent(state: Any, name: str, view: group.View) -> None:
+        original(state, name, view)
         record = state.nodes[name]
         if record.presence is Presence.IN_GRACE_PERIOD:
             record.presence = Presence.DOWN

@@ -14,9 +14,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager.clients.status_page import fence_records
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.state import fence_result_for_rules
 from quorate.core.replication.survivor_mark import count_lone_starts
-from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.fencing.agents import WITNESS_AGENT
 from quorate.model.fencing.devices import parse_agent_capabilities
@@ -222,12 +220,6 @@ def test_only_an_operator_confirms_and_a_refuted_fencing_proves_nothing() -> Non
     assert is_off(device="manual", by_hand=True, outcome=UNSET)
     assert not is_off(device="manual", outcome="cut-off")
     assert not is_off(reason="the device said that the node is off, and the node ran on")
-
-
-def test_the_outcome_is_stored_only_if_all_members_know_it() -> None:
-    (result,) = results(fence_n2(configure("fence_ipmilan", {}, "x")))
-    assert fence_result_for_rules(entries.FENCE_OUTCOMES, result).outcome == "off"
-    assert fence_result_for_rules(entries.FENCE_OUTCOMES - 1, result).outcome is UNSET
 
 
 @pytest.mark.parametrize(

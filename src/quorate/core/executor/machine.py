@@ -27,7 +27,6 @@ from quorate.core import events as ev
 from quorate.core.parts import ClusterEventContext, EventContext, ManagerPart
 from quorate.model.bounded import put_bounded
 from quorate.model.cib.recovery import RecoveryKind, may_run_elsewhere
-from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import effective_rc, is_failed_result
 from quorate.model.entries import (
     LEAVES_MONITORS,
@@ -42,7 +41,7 @@ from quorate.model.return_codes import OCF_ERROR, OCF_OK, OP_STATUS_TIMEOUT
 from quorate.model.sentences import Sentence, say
 
 from . import agent_reports, devices, early_monitors, gaps, queue, results
-from .activity import ACTIVATING_OPERATIONS, DEACTIVATING_OPERATIONS, STARTING_OPERATIONS, ResourceActivity
+from .activity import ACTIVATING_OPERATIONS, DEACTIVATING_OPERATIONS, ResourceActivity
 from .bursts import FailureBursts
 from .job_queues import TIMER_PREFIX, JobQueues
 from .monitors import RecurringMonitors
@@ -64,13 +63,9 @@ class Executor(ManagerPart):
     The keys of its agent runs begin with "run-". It ignores the exits of other agents.
 
     - `stop_ms` returns a resource's configured stop timeout, for stops that no transition graph has requested.
-    - `outdated_members` returns the members that run a quorate version without support for remote nodes. They would
-      regard resources on remote nodes as stopped, so no remote node is connected while there are any.
     - `tolerates_timeout` returns whether a monitor timeout of a resource is only reported, not treated as a failure, as
       long as the service answers its clients.
     - `predict_recovery` returns how the cluster would recover from a failure of a monitor.
-    - `supports_bursts` returns whether all members leave the repeated failures of a burst uncounted (`bursts`).
-    - `supports_watches` returns whether all members know late start failures (`watched_starts`).
     - `is_remote` is true on a remote node, which writes only results to the log.
     """
 
@@ -92,19 +87,14 @@ class Executor(ManagerPart):
         self,
         node: str,
         stop_ms: Callable[[str], int],
-        outdated_members: Callable[[], Sequence[str]] = tuple,
         tolerates_timeout: Callable[[str], bool] = lambda resource: False,
         predict_recovery: Callable[[ActionRequest], RecoveryKind] = lambda monitor: "restart",
-        supports_bursts: Callable[[], bool] = lambda: True,
-        supports_watches: Callable[[], bool] = lambda: False,
         *,
         is_remote: bool = False,
     ) -> None:
         self.node = node
-        self._supports_bursts = supports_bursts
-        self._supports_watches = supports_watches
+        self._is_remote = is_remote
         self._watched_starts = WatchedStarts()
-        self._outdated_members = outdated_members
         self._effects = fx.Effects()
         self._activity = ResourceActivity()
         self._devices = devices.RegisteredDevices()
@@ -121,9 +111,7 @@ class Executor(ManagerPart):
             self._skip_blocked_jobs,
             self._effects,
         )
-        self._result_log = ResultLog(
-            self._failure_onsets, self._bursts, predict_recovery, supports_bursts, self._effects
-        )
+        self._result_log = ResultLog(self._failure_onsets, self._bursts, predict_recovery, self._effects)
         self._stop_all = StopAll(self._activity, self._job_queues, stop_ms, self._effects)
         self._monitors = RecurringMonitors(
             node,
@@ -136,7 +124,6 @@ class Executor(ManagerPart):
             self._bursts,
             tolerates_timeout,
             predict_recovery,
-            supports_bursts,
             self._effects,
         )
         self._own_probes = OwnProbes(
@@ -256,10 +243,10 @@ class Executor(ManagerPart):
     def mark_remote_request(self, request: ActionRequest, now: int) -> ActionRequest:
         """Return a request for a remote node, with what that node must know of bursts and watched starts."""
         request = self._mark_start(request)
-        return self._bursts.mark_request(request, now) if self._supports_bursts() else request
+        return self._bursts.mark_request(request, now)
 
     def _mark_start(self, request: ActionRequest) -> ActionRequest:
-        return with_watch(request) if can_be_watched(request) and self._supports_watches() else request
+        return with_watch(request) if can_be_watched(request) and not self._is_remote else request
 
     def allocate_call_id(self) -> int:
         """Return a new call ID, for the result of an operation that this executor did not run."""
@@ -426,14 +413,6 @@ class Executor(ManagerPart):
     def _refusal_reason(self, job: AgentJob, resource_key: ResourceKey) -> str:
         if job.request.operation in ACTIVATING_OPERATIONS and self._stop_all.is_in_progress:
             return STOPPING_ALL_REASON
-        if (
-            job.request.operation in STARTING_OPERATIONS
-            and is_connection(job.request)
-            and (outdated_nodes := self._outdated_members())
-        ):
-            return (
-                f"{' '.join(outdated_nodes)} runs an older version, which does not know remote nodes; upgrade it first"
-            )
         return self._activity.refusal_reason(job.request, resource_key)
 
     def _on_agent_exited(self, event: ev.AgentExited, now: int) -> None:

@@ -44,7 +44,6 @@ class RecurringMonitors:
         bursts: FailureBursts,
         tolerates_timeout: Callable[[str], bool],
         predict_recovery: Callable[[ActionRequest], RecoveryKind],
-        supports_bursts: Callable[[], bool],
         effects: fx.Effects,
     ) -> None:
         self.node = node
@@ -57,7 +56,6 @@ class RecurringMonitors:
         self._bursts = bursts
         self._tolerates_timeout = tolerates_timeout
         self._predict_recovery = predict_recovery
-        self._supports_bursts = supports_bursts
         self._effects = effects
 
     def begin(self, resource_queue: ResourceQueue, request: ActionRequest, now: int) -> None:
@@ -236,7 +234,7 @@ class RecurringMonitors:
     def _find_recovery(self, monitor: ActionRequest, now: int) -> RecoveryKind:
         """Return how the cluster would recover from a failure now. One that does not count reaches no threshold."""
         recovery = self._predict_recovery(monitor)
-        is_uncounted = self._bursts.covers(monitor.resource, now) and self._supports_bursts()
+        is_uncounted = self._bursts.covers(monitor.resource, now)
         return "restart" if recovery == "move" and is_uncounted else recovery
 
     def _schedule_monitor(self, resource_queue: ResourceQueue, monitor: RecurringMonitor, at: int) -> None:

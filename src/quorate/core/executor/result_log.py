@@ -30,13 +30,11 @@ class ResultLog:
         failure_onsets: FailureOnsetTracker,
         bursts: FailureBursts,
         predict_recovery: Callable[[ActionRequest], RecoveryKind],
-        supports_bursts: Callable[[], bool],
         effects: fx.Effects,
     ) -> None:
         self._failure_onsets = failure_onsets
         self._bursts = bursts
         self._predict_recovery = predict_recovery
-        self._supports_bursts = supports_bursts
         self._effects = effects
         self.awaiting_metadata = MetadataWaitQueue(self.log_result, self._effects)
         # results that were submitted to the log and are not applied yet
@@ -101,7 +99,6 @@ class ResultLog:
             event is None
             or event.down_ms is not None
             or monitor is None
-            or not self._supports_bursts()
             or self._predict_recovery(monitor.request) == "polled"
         ):
             return event

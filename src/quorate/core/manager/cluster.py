@@ -71,8 +71,6 @@ class ClusterView(Protocol):
     @property
     def feeder_report(self) -> FeederReport | None: ...
     @property
-    def is_paced_by_token(self) -> bool: ...
-    @property
     def optional_parts(self) -> OptionalParts: ...
     def configuration_cache_key(self) -> tuple[int, int, ClusterOptions]: ...
 
@@ -104,7 +102,6 @@ class ClusterForRecords(ClusterWithLog[ReplicaForRecords], Protocol):
     promises: PromiseTable
     unreleased_nodes: tuple[str, ...]
     unreleased_since_index: int
-    is_paced_by_token: bool
 
 
 class ClusterKnowledge:
@@ -130,7 +127,6 @@ class ClusterKnowledge:
         self.unreleased_since_index = 0  # the log index at which `unreleased_nodes` became non-empty
         # The last report of the feeder, the process that enforces the promise and feeds the watchdog.
         self.feeder_report: FeederReport | None = None
-        self.is_paced_by_token = False  # A member of the last synchronized view lacks `entries.PATIENCE`.
         self.optional_parts = OptionalParts()
         self._electorate = configuration.electorate
 
@@ -159,9 +155,7 @@ class ClusterKnowledge:
     @property
     def timing(self) -> PromiseTiming:
         """The settings from which the nodes' promises are computed."""
-        return self.configuration.timing(
-            shares_quorum=self.electorate.allows_dual_quorum, is_paced_by_token=self.is_paced_by_token
-        )
+        return self.configuration.timing(shares_quorum=self.electorate.allows_dual_quorum)
 
     def configuration_cache_key(self) -> tuple[int, int, ClusterOptions]:
         """Return a cache key that changes whenever the configuration or the effective options change.

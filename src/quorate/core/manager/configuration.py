@@ -138,9 +138,9 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             return False  # This is asked several times for every event.
         return has_feeder(self.watchdog_ms, (*self.arbiters, *self.incoming_arbiters))
 
-    def timing(self, *, shares_quorum: bool, is_paced_by_token: bool = False) -> PromiseTiming:
+    def timing(self, *, shares_quorum: bool) -> PromiseTiming:
         """Return the settings from which promises are computed. `shares_quorum` says whether two partitions can be
-        quorate at once, and `is_paced_by_token` that the heartbeats of some member get rarer with a longer token.
+        quorate at once.
         """
         return PromiseTiming(
             token_ms=self.token_ms,
@@ -151,7 +151,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             engine=self.engine,
             node_count=len(self.nodes),
             shares_quorum=shares_quorum,
-            pace_limit_ms=self.token_ms if is_paced_by_token else self.pace_limit_ms,
+            pace_limit_ms=self.pace_limit_ms,
         )
 
     def name_of(self, node_id: int) -> str:

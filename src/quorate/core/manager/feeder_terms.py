@@ -211,7 +211,7 @@ class FeederLink(ManagerPart):
     def _feeding_times_ms(self) -> tuple[int, int]:
         """Return how long a renewal is fresh, and the shortest timeout of the watchdog."""
         cluster = self._cluster
-        key = (cluster.configuration, cluster.configuration_cache_key(), cluster.is_paced_by_token)
+        key = (cluster.configuration, cluster.configuration_cache_key())
         if key != self._times_cache[0]:
             times = times_for(cluster.options, cluster.timing)
             self._times_cache = (key, (times.fresh_ms, times.watchdog_ms))

@@ -104,8 +104,7 @@ class Healer(ManagerPart):
 
     @property
     def _is_enabled(self) -> bool:
-        replica = self._cluster.replica
-        return replica is not None and not replica.members_older_than(entries.HEALING)
+        return self._cluster.replica is not None
 
     def _looks_after(self, resource: str) -> bool:
         return cached_overlap_declarations(self._cluster.state.cib).is_harmless(resource) and self._is_enabled

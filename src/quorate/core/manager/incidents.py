@@ -384,7 +384,7 @@ class IncidentKeeper(ManagerPart):
         exchange, log = self._exchange, self._cluster.log
         if exchange is None or exchange.is_sent or not self._is_share_due:
             return []
-        if not log.is_synced or log.members_older_than(entries.INCIDENTS):
+        if not log.is_synced:
             return []
         own = exchange.shares[0]
         parts = list(merging.split_record(own.record))

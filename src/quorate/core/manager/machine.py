@@ -45,7 +45,6 @@ from quorate.core.replication.replica import ReplicaIdentity
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.slowness import is_report_only
 from quorate.model import entries
-from quorate.model.cib import bundles
 from quorate.model.cib.recovery import RecoveryKind, predict_recovery
 from quorate.model.cib.remotes import is_connection
 from quorate.model.dates.zones import LocalTime
@@ -125,11 +124,8 @@ class Manager:
         self.executor = Executor(
             node,
             self._stop_ms,
-            self._outdated_members,
             self._only_reports_slowness,
             self._predict_recovery,
-            self._supports_bursts,
-            self._supports_watches,
         )
         self.hosts = RemoteConnections(  # this node's connections to remote nodes
             node, self._epoch, self.executor.allocate_call_id, self.executor.activating_requests, self._predict_recovery
@@ -471,14 +467,14 @@ class Manager:
         return predict_recovery(self._cluster.state.cib, monitor)
 
     def _supports_bursts(self) -> bool:
-        return not self._cluster.log.members_older_than(entries.PATIENCE)
+        return True
 
     def _supports_watches(self) -> bool:
-        return not self._cluster.log.members_older_than(entries.CRASH_LOOPS)
+        return True
 
     def _outdated_members(self) -> tuple[str, ...]:
         """Return the members whose release does not support remote nodes."""
-        return self._cluster.log.members_older_than(entries.REMOTE_NODES)
+        return ()
 
     def _epoch(self) -> int:
         return self._cluster.log.epoch
@@ -543,12 +539,6 @@ class Manager:
                     self._route(output, now)
                 case fx.RunAgent() if is_connection(output):
                     outputs.enqueue(self.hosts.run_operation(output, now))
-                case fx.RunScheduler() if bundles.has_guest_nodes(output.cib) and (
-                    older_members := self._cluster.log.members_older_than(entries.BUNDLES)
-                ):
-                    outputs.emit(
-                        fx.RunScheduler(key=output.key, cib=bundles.copy_with_old_members(output.cib, older_members))
-                    )
                 case fx.KillAgent() if (kill_outputs := self.hosts.kill_operation(output.key)) is not None:
                     outputs.enqueue(kill_outputs)
                 case fx.ToRemote(message=remote.Committed(entry=entries.ActionRequest() as request)):

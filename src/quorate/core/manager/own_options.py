@@ -5,7 +5,6 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.core.promises.choice import counts_on_watchdogs
-from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.options import STACK, STACK_OPTION, literal_option_values
 
@@ -16,11 +15,10 @@ _DEFAULT_SET_ID = "cib-bootstrap-options"
 
 def stack_option_xml(cluster: ClusterView) -> bytes | None:
     """Return the change of `crm_config` that corrects `cluster-infrastructure`, or None if none is due."""
-    cib, replica = cluster.state.cib, cluster.replica
+    cib = cluster.state.cib
     if cluster.options.cluster_infrastructure == STACK or set(literal_option_values(cib, STACK_OPTION)) == {STACK}:
         return None
-    is_upgraded = replica is not None and not replica.members_older_than(entries.STACK_NAME)
-    return _option_xml(cib, STACK_OPTION, STACK) if is_upgraded else None
+    return _option_xml(cib, STACK_OPTION, STACK)
 
 
 def watchdog_option_xml(cluster: ClusterView) -> bytes | None:

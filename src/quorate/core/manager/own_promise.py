@@ -2,8 +2,8 @@
 
 A node promises that it runs no services once it has had no answer from a majority of the votes for `off_ms` (0 promises
 nothing). The other nodes wait that long before they fail over. The *feeder*, a separate process, enforces the promise
-with the watchdog. The node *states* its promise in the replicated log. Until it does, and for earlier releases, the
-promise is *assumed* from the cluster options.
+with the watchdog. The node *states* its promise in the replicated log. Until it does, the promise is *assumed* from
+the cluster options.
 
 A change of the options cannot simply take effect. If `off_ms` grows from 10 s to 60 s and the node is cut off before
 the others know, they start its services after 10 s while it still runs them. So the order matters (rules 5 and 6 of
@@ -37,7 +37,6 @@ from quorate.core.promises.choice import desired_promise
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.engine.absences import CHANGE_GRACE_NS
-from quorate.model.entries import PROMISES
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.self_fencing.promises import COMPATIBLE, NOTHING, Promise, describe_promise, strongest
 from quorate.model.words import in_words
@@ -135,14 +134,8 @@ class OwnPromise(ManagerPart):
     def is_bound(self) -> bool:
         """Return whether a later partition could still rely on this node's promise if the node left now with running
         services.
-
-        A release without promises cannot read a withdrawal. With such a member, the shutdown itself ends the promise,
-        provided that a partition with quorum commits it.
         """
-        cluster = self._cluster
-        if cluster.log.members_older_than(PROMISES) and cluster.situation.rights.quorate:
-            return False
-        return cluster.promises.binding_promise.off_ms > 0
+        return self._cluster.promises.binding_promise.off_ms > 0
 
     def spare_when_idle(self, now: int) -> list[ManagerOutput]:
         """Ask not to be reset without a service, because quorum is about to end."""
@@ -214,10 +207,6 @@ class OwnPromise(ManagerPart):
         is_compatible = self._wants_assumed_promise() and desired_value not in (_LEFT_SERVING, _OTHERS_SHUT_DOWN)
         if is_compatible and not table.is_stated:
             return []
-        # A member of an older release could not read a statement, and waits only for the assumed time.
-        if cluster.log.members_older_than(PROMISES):
-            self._desired_promise = assumed_value
-            return []
         self._desired_promise = assumed_value if is_compatible else desired_value
         promise = assumed_value if is_compatible else self._enforceable_promise(desired_value)
         if promise is None:
@@ -279,7 +268,7 @@ class OwnPromise(ManagerPart):
         then extended, so that the node does not self-fence during the switch.
         """
         cluster = self._cluster
-        key = (cluster.configuration_cache_key(), self._records.version, cluster.is_paced_by_token)
+        key = (cluster.configuration_cache_key(), self._records.version)
         if key != self._choice_cache[0]:
             desired = desired_promise(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
             self._choice_cache = (key, desired, self._records.assumed_promise_of(cluster.node))

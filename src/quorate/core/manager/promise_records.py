@@ -43,7 +43,7 @@ from quorate.core.replication.establish import SyncPlan
 from quorate.model import entries
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.engine import group
-from quorate.model.entries import MAJORITY_STEP, PROMISES
+from quorate.model.entries import MAJORITY_STEP
 from quorate.model.self_fencing.promises import COMPATIBLE, Promise, PromiseRecord
 
 from . import unstored_expiries
@@ -164,7 +164,7 @@ class PromiseRecords(ManagerPart):
     def promise_of(self, node: str) -> Promise:
         """Return the promise that determines how long this partition waits for a node.
 
-        A node that was never seen may run an earlier release, so its promise is assumed.
+        The promise of a node that was never seen is assumed.
         """
         record = self._cluster.promises.records.get(node)
         return self.assumed_promise_of(node) if record is None else record.promise
@@ -199,13 +199,7 @@ class PromiseRecords(ManagerPart):
         an arbiter for a majority, and the view has not opened one yet.
         """
         replica = self._cluster.log
-        if (
-            self._is_opening_lineage
-            or not replica.is_lineage_due
-            # `PROMISES` is the first version of the log's rules that supports promises
-            or replica.members_older_than(PROMISES)
-            or self._have_quorum(nodes, now, lineage=-1)
-        ):
+        if self._is_opening_lineage or not replica.is_lineage_due or self._have_quorum(nodes, now, lineage=-1):
             return []
         self._is_opening_lineage = True
         return [fx.SubmitEntry(entry=entries.LineageOpened())]
@@ -349,7 +343,6 @@ class PromiseRecords(ManagerPart):
         outputs: list[ManagerOutput] = []
         if not self._are_tables_merged and (plan := cluster.log.plan) is not None:
             self._are_tables_merged = True
-            cluster.is_paced_by_token = bool(cluster.log.members_older_than(entries.PATIENCE))
             outputs += self._merge(plan)
         elif cluster.log.lineage_ceiling is not None and self.is_durable and cluster.log.durable_lineage:
             cluster.log.lineage_ceiling = None
@@ -455,11 +448,8 @@ class PromiseRecords(ManagerPart):
         self._exempt_members = tuple(
             name for name in online if no_promise_reason(cluster.state.cib, cluster.options, cluster.timing, name)
         )
-        older_members = cluster.log.members_older_than(PROMISES)
         for name in online:
-            if (name in older_members or name not in records or records[name].is_assumed) and not cluster.state.record(
-                name
-            ).leaving:
+            if (name not in records or records[name].is_assumed) and not cluster.state.record(name).leaving:
                 if name in cluster.log.unstored_members and not cluster.log.may_commit_config:
                     self._keep_assumed_promise(name)
                 else:
@@ -483,12 +473,10 @@ class PromiseRecords(ManagerPart):
     def _record_assumed_promise(self, node: str, promise: Promise) -> None:
         """Record an assumed promise for a node, unless the same one is already recorded for this epoch."""
         replica, records = self._cluster.log, self._cluster.promises.records
-        is_older = node in replica.members_older_than(PROMISES)
         record = PromiseRecord(
             promise=promise,
             version=(replica.epoch, replica.applied_index, 1),
             is_assumed=True,
-            is_older_release=is_older,
         )
         existing_record = records.get(node)
         if (

@@ -6,7 +6,6 @@ Source: docs/decisions/0810-provisional-changes.md.
 from __future__ import annotations
 
 from quorate.core.quorum.conditions import Presence, blocks_failover
-from quorate.model import entries
 from quorate.model.cib.fencing_needs import fencing_needs, is_free_of_data
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.sentences import LocalizedText, say
@@ -25,7 +24,6 @@ def is_cluster_without_data(cluster: ClusterView) -> bool:
         (fencing_needs(state.cib).are_all_exempt or state.is_provisional)
         and not _has_store(cluster)
         and is_free_of_data(state.cib)
-        and not cluster.log.members_older_than(entries.HEALING)
     )
 
 

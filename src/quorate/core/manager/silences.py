@@ -91,7 +91,7 @@ class SilenceTracker(ManagerPart):
 
     def _state_silences(self, now: int) -> Sequence[ManagerOutput]:
         cluster, heard_at, self._unstated_heard_at = self._cluster, self._unstated_heard_at, {}
-        if not heard_at or not cluster.timing.counts_from_silence or cluster.log.members_older_than(entries.PATIENCE):
+        if not heard_at or not cluster.timing.counts_from_silence:
             return ()
         silences_ms = tuple(
             (peer, (now - max(at, self._not_before, self._ordered_at.get(peer, 0))) // MILLISECOND)

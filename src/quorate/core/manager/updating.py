@@ -93,9 +93,9 @@ class RollingUpdateCoordinator(ManagerPart):
 
     @property
     def is_actionable(self) -> bool:
-        """Whether the update state is committed and usable by all members, so that a node may act on it."""
+        """Whether the update state is committed, so that a node may act on it."""
         cluster, updates = self._cluster, self.updates
-        if cluster.replica is None or updates is None or self._outdated_members():
+        if cluster.replica is None or updates is None:
             return False
         return (
             cluster.situation.rights.may_write
@@ -106,8 +106,6 @@ class RollingUpdateCoordinator(ManagerPart):
     def banner(self) -> Sentence | None:
         """Return the status banner about the updates, or None."""
         updates = self.updates
-        if updates is not None and updates.run is not None and (older_members := self._outdated_members()):
-            return say("update.awaits-release", nodes=older_members)
         return None if updates is None else status_text.format_banner(updates)
 
     def on_request(self, request: UpdateChange, user: str) -> entries.Change | LocalizedText:
@@ -124,11 +122,11 @@ class RollingUpdateCoordinator(ManagerPart):
         return next(format_parts(self._cluster.node, ["updates"]))
 
     def _evaluate_request(self, request: UpdateChange, user: str) -> entries.Change | LocalizedText:
-        updates, older_members = self.updates, self._outdated_members()
-        if request.verb == "abandon" and (updates is None or (older_members and updates.run is not None)):
+        updates = self.updates
+        if request.verb == "abandon" and updates is None:
             return self._cib_change_entry(request.request, None)
-        if updates is None or older_members:
-            return say("update.too-old", nodes=older_members or (self._cluster.node,))
+        if updates is None:
+            return say("update.too-old", nodes=(self._cluster.node,))
         result = requests.apply_request(updates, request, self._update_facts(is_idle=True), user)
         if isinstance(result, Updates):
             return self._cib_change_entry(request.request, result)
@@ -164,8 +162,6 @@ class RollingUpdateCoordinator(ManagerPart):
         if not updates.serial and not (is_dc and self._is_reboot_wanted()):
             self._reported_step = ()
             return []
-        if self._outdated_members():
-            return self._drop_history(updates, now)
         if not self.is_actionable:
             return (
                 [fx.SetTimer(name=UPDATE_CHECK_TIMER, at=now + CHECK_INTERVAL_NS)] if situation.rights.may_write else []
@@ -218,24 +214,6 @@ class RollingUpdateCoordinator(ManagerPart):
             )
         ]
 
-    def _drop_history(self, updates: Updates, now: int) -> list[ManagerOutput]:
-        """Delete the update state from the CIB, because a member's release is too old to store it.
-
-        Such a member would lose the property set the next time the configuration is replaced, and the replicas would
-        differ. The first online member with a new enough release writes the deletion. This loses only the history of
-        finished runs: while a run is active, nothing is deleted and the run waits.
-        """
-        cluster = self._cluster
-        writer = next((name for name in cluster.situation.online if name not in self._outdated_members()), "")
-        if (
-            updates.run is not None
-            or not updates.serial
-            or writer != cluster.node
-            or not cluster.situation.rights.may_write
-        ):
-            return []
-        return [fx.SetTimer(name=UPDATE_CHECK_TIMER, at=now + RETRY_NS), *self._write(updates, None, now)]
-
     def _cib_change_entry(self, request: str, next_state: Updates | None) -> entries.Change:
         """Return the CIB change that stores `next_state` with the next serial. If `next_state` is None, the change
         deletes the property set.
@@ -260,11 +238,6 @@ class RollingUpdateCoordinator(ManagerPart):
             allow_create=True,
             at=cluster.wall_time,
         )
-
-    def _outdated_members(self) -> tuple[str, ...]:
-        """Return the members whose release does not support updates."""
-        replica = self._cluster.replica
-        return replica.members_older_than(entries.UPDATES) if replica is not None else ()
 
     def _is_reboot_wanted(self) -> bool:
         cluster = self._cluster

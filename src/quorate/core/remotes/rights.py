@@ -41,7 +41,6 @@ from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.sentences import Sentence, say
 from quorate.model.state import left_running, optional_parts
-from quorate.model.update import RESULT_ATTRIBUTE
 from quorate.model.values import boolean
 
 from .options import providing_resource
@@ -60,11 +59,6 @@ NAME_CHARACTERS_MAX = 512  # For an attribute's name or pattern.
 # The limit on one remote node's delayed attribute updates. Further updates are written at once, so that a remote node
 # cannot fill the queue that members use too.
 DELAYED_UPDATES_MAX = 50
-_QUORATE_PRIVATE_ATTRIBUTES = (
-    left_running.ATTRIBUTE,
-    optional_parts.ATTRIBUTE,
-    RESULT_ATTRIBUTE,
-)  # The private attributes that quorate itself sets on a remote node.
 # The only prefixes with "#" that a remote node may set. All other such names belong to the cluster.
 _ALLOWED_BUILT_INS = ("#health", left_running.ATTRIBUTE, optional_parts.ATTRIBUTE)
 # Prefixes of the attribute names that the cluster itself reads. Such an attribute never counts as a service's, even if
@@ -160,20 +154,16 @@ def refusal_reason(
     return say("refusals.remote-own", node=node, resource=connection, option=TRUSTED_META_ATTRIBUTE)
 
 
-def confine_request(
-    node: str, request: protocol.Request, *, delayed_count: int, has_own_privacy: bool
-) -> protocol.Request:
+def confine_request(node: str, request: protocol.Request, *, delayed_count: int) -> protocol.Request:
     """Return the request of an untrusted remote node, stripped of anything that would affect other nodes.
 
-    `delayed_count` is the number of its attribute updates that are already delayed. `has_own_privacy` is true if all
-    members run a release in which `--private` from a remote node cannot hide other nodes' attributes. If it is false,
-    the node may use `--private` only for the attributes that quorate itself sets.
+    `delayed_count` is the number of its attribute updates that are already delayed.
     """
     if isinstance(request, protocol.AttributeSet):
         is_own = request.node == node
         request = msgspec.structs.replace(
             request,
-            private=request.private and is_own and (has_own_privacy or request.name in _QUORATE_PRIVATE_ATTRIBUTES),
+            private=request.private and is_own,
             delay_ms=request.delay_ms if is_own and delayed_count < DELAYED_UPDATES_MAX else 0,
             wait=request.wait and request.delay_ms <= 0,
             set_id=request.set_id if is_own else None,

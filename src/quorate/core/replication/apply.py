@@ -8,9 +8,8 @@ Nothing here may raise an exception for bad content in an entry. A refusal is an
 member must reach the same one. The outcome of a client's request is stored in `state.request_outcomes`, so that a
 repeated request gets the same answer.
 
-Clusters can mix releases, so the rules for applying entries are versioned. A test such as `rules.version >=
-entries.PROMISES` enables a newer behaviour only if all members support it. The constant is named after the feature that
-the version introduced.
+During an upgrade, a cluster mixes two releases. So a change of these rules needs a gate on `ApplyContext.version`
+(`model/rule_versions`).
 
 Two terms recur. A node's *presence* is its status, such as online or lost. A *view* is one agreed cluster membership.
 """
@@ -18,7 +17,7 @@ Two terms recur. A node's *presence* is its status, such as online or lost. A *v
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from datetime import datetime, timedelta
 from typing import assert_never
 
@@ -50,12 +49,9 @@ from quorate.model.cib.migrations import (
     update_migration_marks,
 )
 from quorate.model.cib.private import (
-    can_become_private,
     delete_private_attributes,
     get_any_attribute,
-    is_private_attribute,
     set_attribute,
-    set_private_attribute,
 )
 from quorate.model.cib.remotes import mark_disconnected, remote_names
 from quorate.model.cib.shutdown_locks import keeping_locks, release_locks, update_lock
@@ -63,6 +59,7 @@ from quorate.model.entries import Position
 from quorate.model.ids import SELF_FENCING_DEVICE as SELF_FENCING_DEVICE
 from quorate.model.messages.reply_codes import RC_INTERNAL, RC_NO_SUCH, RC_OK, RC_UNSAFE
 from quorate.model.return_codes import OCF_REFUSED, OP_STATUS_CANCELLED
+from quorate.model.rule_versions import RULES
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import is_configured_node
 from quorate.model.values import expand_score
@@ -88,7 +85,7 @@ from .remotes import (
     record_disconnect,
     unreachable_remotes,
 )
-from .state import FenceState, ReplicatedState, entry_for_rules, fence_result_for_rules
+from .state import FenceState, ReplicatedState
 
 ORIGIN = "quorate"
 
@@ -111,7 +108,7 @@ class ApplyContext(msgspec.Struct, frozen=True, kw_only=True):
     can_commit_configuration: bool  # this view can commit configuration changes
     # The newest version of the log's rules that all members know. Behaviour that a later release added is enabled only
     # from its version on.
-    version: int = entries.RULES
+    version: int = RULES
 
 
 def apply_entry(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext) -> EntryOutcome:
@@ -136,13 +133,13 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
         case entries.Change():
             return _apply_change(state, entry, rules)
         case entries.AttributeUpdate():
-            return _apply_attribute(state, entry, rules)
+            return _apply_attribute(state, entry)
         case entries.ActionRequest():
-            return _apply_action_request(state, entry, rules)
+            return _apply_action_request(state, entry)
         case entries.ActionCancel():
             return EntryOutcome()
         case entries.ActionResult():
-            return _apply_action_result(state, entry_for_rules(rules.version, entry), rules)
+            return _apply_action_result(state, entry, rules)
         case entries.HistoryCleared(fences=True):
             for key in [key for key, fence in state.fences.items() if not fence.is_open]:
                 if entry.node in (None, state.fences[key].request.target):
@@ -151,17 +148,12 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             return EntryOutcome()
         case entries.HistoryCleared():
             version_before = state.cib.version
-            has_locks = rules.version >= entries.SHUTDOWN_LOCKS
-            _increment_if_changed(state, has_locks and release_locks(state.cib, entry))
-            dismissed = (
-                possibly_running.find_dismissed_histories(state.cib, entry)
-                if rules.version >= entries.WATCHDOGS
-                else []
-            )
-            with keeping_locks(state.cib, entry.node, is_enabled=has_locks):
-                for cleanup in _split_cleanup_for_absent_nodes(state, entry, rules):
-                    _increment_if_changed(state, clear_history(state.cib, cleanup, rules.version))
-                    if rules.version >= entries.CLEARED_MONITORS and _cancels_kept_monitors(state, entry, cleanup):
+            _increment_if_changed(state, release_locks(state.cib, entry))
+            dismissed = possibly_running.find_dismissed_histories(state.cib, entry)
+            with keeping_locks(state.cib, entry.node):
+                for cleanup in _split_cleanup_for_absent_nodes(state, entry):
+                    _increment_if_changed(state, clear_history(state.cib, cleanup))
+                    if _cancels_kept_monitors(state, entry, cleanup):
                         _increment_if_changed(state, clear_monitors(state.cib, cleanup))
             possibly_running.mark_dismissed(dismissed)
             probe_unconfirmed_arrivals(state.cib)
@@ -169,9 +161,9 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
             state.record_request_outcome(entry.request_id, RC_OK, "")
             return EntryOutcome(has_changed_state=state.cib.version != version_before)
         case entries.FenceRequest():
-            return _apply_fence_request(state, entry_for_rules(rules.version, entry))
+            return _apply_fence_request(state, entry)
         case entries.FenceResult():
-            return _apply_fence_result(state, fence_result_for_rules(rules.version, entry), rules)
+            return _apply_fence_result(state, entry, rules)
         case entries.ManagerLapsed():  # a node's manager (main cluster process) did not restart in time
             return _apply_manager_grace_expired(state, entry)
         case entries.PeerLeaseExpired():  # an absent node is presumed off, without a fence device
@@ -179,9 +171,9 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext)
         case entries.ArbiterGrant():
             # An arbiter (external tie-breaker) has granted its vote. The absent nodes in `no_longer_known_stopped` may have held that
             # vote in the meantime, so they no longer count as stopped.
-            for name in entry.no_longer_known_stopped if rules.version >= entries.PROMISES else ():
+            for name in entry.no_longer_known_stopped:
                 mark_lost_again(state, name)
-            if entry.may_follow_rival and rules.version >= entries.PATIENCE:
+            if entry.may_follow_rival:
                 _increment_if_changed(state, forget_stops_on_remotes(state))
             return EntryOutcome()  # the grant is not stored: each node times its expiry by its own clock
         case (
@@ -219,7 +211,7 @@ def _increment_if_changed(state: ReplicatedState, changed: bool) -> None:
         increment_num_updates(state)
 
 
-def cib_operation_for(change: entries.Change, *, accepted: bool = False, version: int = entries.RULES) -> Operation:
+def cib_operation_for(change: entries.Change, *, accepted: bool = False) -> Operation:
     """Return the CIB operation for a change entry. It is the same when the entry is applied and when the journal is
     replayed.
 
@@ -240,7 +232,6 @@ def cib_operation_for(change: entries.Change, *, accepted: bool = False, version
         acl_time=change.at,
         groups=change.groups,
         is_replay=accepted,
-        narrow_denials=version < entries.WHOLE_DENIALS,
     )
 
 
@@ -252,14 +243,13 @@ def _apply_change(state: ReplicatedState, entry: entries.Change, rules: ApplyCon
         return EntryOutcome(is_void=True, message=say("refusals.epoch-young"))
     saved_histories = save_histories(state) if may_delete_status(entry) else None
     earlier_remotes = remote_names(state.cib)
-    outcome = apply_guarded(state.cib, cib_operation_for(entry, version=rules.version))
+    outcome = apply_guarded(state.cib, cib_operation_for(entry))
     if saved_histories is not None:
         restore_histories(state, saved_histories)
         for name in protected_nodes(state):
             write_node_state(state, name)
     if outcome.rc == RC_OK and outcome.config_changed:
-        if rules.version >= entries.CONFIRMED_RIVALS:
-            follow_new_remotes(state.cib, earlier_remotes)
+        follow_new_remotes(state.cib, earlier_remotes)
         state.position = Position(state.position.lineage, state.position.index + 1)
         if entry.forced and entry.is_provisional is not True and not rules.can_commit_configuration:
             state.fork_name = f"{entry.origin} by {entry.user or entry.client} at {_format_ctime(entry.at)}"
@@ -287,7 +277,7 @@ def next_attribute_value(current_value: str | None, name: str, value: str) -> st
     return expand_score(current_value, name, name + value if is_short else value)
 
 
-def _apply_attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: ApplyContext) -> EntryOutcome:
+def _apply_attribute(state: ReplicatedState, entry: entries.AttributeUpdate) -> EntryOutcome:
     cib = state.cib
     recorded_outcome = state.request_outcomes.get(entry.request_id) if entry.request_id else None
     if recorded_outcome is not None:  # a repeated request must not increment twice
@@ -299,34 +289,29 @@ def _apply_attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rul
         changed = status.delete_attributes(cib, entry.node, entry.name) | delete_private_attributes(
             cib, entry.node, entry.name
         )
-    elif rules.version >= entries.MEMBERS_PRIVACY:
+    else:
         changed = set_attribute(
             cib, entry.node, entry.name, value, entry.set_type, entry.set_id, private_requested=entry.private
         )
-    elif is_private_attribute(cib, entry.name) or (entry.private and can_become_private(cib, entry.name)):
-        changed = set_private_attribute(cib, entry.node, entry.name, value)
-    else:
-        changed = status.set_attribute(cib, entry.node, entry.name, value, entry.set_type, entry.set_id)
     _increment_if_changed(state, changed)
     state.record_request_outcome(entry.request_id, RC_OK, "")
     return EntryOutcome(has_changed_state=changed)
 
 
-def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, rules: ApplyContext) -> EntryOutcome:
+def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest) -> EntryOutcome:
     """Record a requested resource action as pending."""
     if not is_present(state.presence(entry.executor)):
         return EntryOutcome(is_void=True, message=say("refusals.no-member", node=entry.executor))
-    _close_monitors(state, entry, rules)
+    _close_monitors(state, entry)
     state.pending_actions[entry.key] = entry
     on_action_requested(state.owed_notices, entry)
-    if rules.version >= entries.REQUESTED_NOTICES:
-        note_requested_change(state.live_instances, entry)
-    is_possibly_running = rules.version >= entries.WATCHDOGS and possibly_running.is_possibly_running(state.cib, entry)
+    note_requested_change(state.live_instances, entry)
+    is_possibly_running = possibly_running.is_possibly_running(state.cib, entry)
     is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
-    should_mark_first_probe = rules.version >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)
-    marks = _history_marks(state, entry, rules)
+    should_mark_first_probe = is_first_probe(state.cib, entry)
+    marks = unseen.never_seen_marks_for(state.cib, entry)
     _increment_if_changed(state, status.record_pending(state.cib, entry))
-    if rules.version >= entries.SHUTDOWN_LOCKS and entry.operation != "monitor":  # a lock outlasts the probe
+    if entry.operation != "monitor":  # a lock outlasts the probe
         update_lock(state.cib, entry.node, entry.resource, {})
     if should_mark_first_probe:
         mark_first_probe(state.cib, entry)
@@ -339,19 +324,7 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
     return EntryOutcome()
 
 
-def _history_marks(
-    state: ReplicatedState, entry: entries.ActionRequest | entries.ActionResult, rules: ApplyContext
-) -> unseen.StatusMarks:
-    """Return the status attributes that mark a resource as never seen running on the node (see the module `unseen`).
-
-    The result is empty if some member's release does not support these marks.
-    """
-    if rules.version < entries.UNSEEN_FAILURES:
-        return {}
-    return unseen.never_seen_marks_for(state.cib, entry, counts_probes=rules.version >= entries.COUNTED_QUESTIONS)
-
-
-def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules: ApplyContext) -> None:
+def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest) -> None:
     """Remove the pending recurring monitors that the executing node will cancel because of this request.
 
     An action that changes the resource's state ends all its monitors, and a new monitor replaces the one with the same
@@ -362,22 +335,20 @@ def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules:
     # `LEAVES_MONITORS` lists the operations that leave recurring monitors running
     elif entry.operation not in entries.LEAVES_MONITORS:
         _remove_monitors(state, entry.node, entry.resource)
-        if rules.version >= entries.TRUE_HISTORIES:
-            status.drop_pending_monitors(state.cib, entry.node, entry.resource)
+        status.drop_pending_monitors(state.cib, entry.node, entry.resource)
 
 
 def _split_cleanup_for_absent_nodes(
-    state: ReplicatedState, entry: entries.HistoryCleared, rules: ApplyContext
+    state: ReplicatedState, entry: entries.HistoryCleared
 ) -> list[entries.HistoryCleared]:
     """Split a history cleanup so that it keeps the history of absent nodes on which services may still run: those that
     have left with running services, and those that are lost and not fenced.
 
     No probe could find those services again. The fail counts of such nodes may still be cleared.
     """
-    kept_nodes = {name for name, record in state.nodes.items() if record.presence is Presence.LEFT_WITH_SERVICES}
-    if rules.version >= entries.LOST_HISTORIES:
-        kept_nodes.update(name for name, record in state.nodes.items() if record.presence is Presence.LOST)
-        kept_nodes.update(name for name in unreachable_remotes(state) if possibly_active_resources(state.cib, name))
+    kept_presences = (Presence.LEFT_WITH_SERVICES, Presence.LOST)
+    kept_nodes = {name for name, record in state.nodes.items() if record.presence in kept_presences}
+    kept_nodes.update(name for name in unreachable_remotes(state) if possibly_active_resources(state.cib, name))
     if not kept_nodes or not entry.history or entry.node not in (None, *kept_nodes):
         return [entry]
     names = status.node_names(state.cib) if entry.node is None else [entry.node]
@@ -420,80 +391,69 @@ def _remove_monitors(state: ReplicatedState, node: str, resource: str, slot: tup
 def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, rules: ApplyContext) -> EntryOutcome:
     """Record the result of a resource action in the status section."""
     request = state.pending_actions.pop(entry.key, None)
-    if (
-        request is None
-        and rules.version >= entries.OUTDATED_PROBES
-        and not is_connect_result(entry)
-        and is_outdated_probe_result(state.cib, entry)
-    ):
+    if request is None and not is_connect_result(entry) and is_outdated_probe_result(state.cib, entry):
         return EntryOutcome()
-    if request is None and rules.version >= entries.LATE_REMOTE_RESULTS and is_late_failure(state, entry):
+    if request is None and is_late_failure(state, entry):
         return EntryOutcome()
     if request is not None:
         on_action_finished(state.owed_notices, state.pending_actions.values(), request, entry)
-        update_live_instances(state.live_instances, state.owed_notices, request, entry, rules.version)
+        update_live_instances(state.live_instances, state.owed_notices, request, entry)
     if entry.status == OP_STATUS_CANCELLED:
         _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
     is_repeated_failure = status.is_known_failure(state.cib, entry)
-    is_possibly_running = rules.version >= entries.WATCHDOGS and possibly_running.is_possibly_running(state.cib, entry)
+    is_possibly_running = possibly_running.is_possibly_running(state.cib, entry)
     is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
-    marks = _history_marks(state, entry, rules)
-    is_crash = entry.rc and rules.version >= entries.CRASH_LOOPS and crash_loops.is_crash(entry)
+    marks = unseen.never_seen_marks_for(state.cib, entry)
+    is_crash = entry.rc and crash_loops.is_crash(entry)
     crashes = crash_loops.find_crashes(state.cib, entry.node, entry.resource) if is_crash else None
     changed = status.record_result(state.cib, entry, rules.feature_set)
     if is_crash and changed:
         crash_loops.record_crash(state.cib, entry, crashes, is_repeated=is_repeated_failure)
     if is_possibly_running or (
-        entry.rc
-        and entry.operation != "monitor"
-        and rules.version >= entries.WATCHDOGS
-        and possibly_running.has_erased_start(state.cib, entry)
+        entry.rc and entry.operation != "monitor" and possibly_running.has_erased_start(state.cib, entry)
     ):
         possibly_running.update_possibly_running_marks(state.cib, entry)
     elif is_never_started_stop:
         mark_never_started(state.cib, entry.node, entry.resource)
     unseen.apply_marks(state.cib, entry, marks)
-    if rules.version >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != OCF_REFUSED:
+    if entry.operation == "migrate_to" and entry.rc != OCF_REFUSED:
         _drop_probes(state, entry.migrate_target or "", entry.resource)
-    if rules.version >= entries.FAILED_MIGRATIONS and entry.operation == "migrate_to" and entry.rc:
+    if entry.operation == "migrate_to" and entry.rc:
         # The request has ended the monitors, and no stop follows if the failure blocks the guest and then expires.
         _increment_if_changed(state, status.drop_monitors(state.cib, entry.node, entry.resource))
-    if changed and rules.version >= entries.KEPT_MIGRATION_FAILURES:
+    if changed:
         update_failed_migration(state.cib, entry)
     update_migration_marks(state.cib, entry)
-    has_locks = rules.version >= entries.SHUTDOWN_LOCKS
-    if has_locks:
-        update_lock(state.cib, entry.node, entry.resource, request.meta if request is not None else {})
+    update_lock(state.cib, entry.node, entry.resource, request.meta if request is not None else {})
     # A repeated result must not count twice. Nor does the failure of a resource that was never seen running on the node
     # (`marks`): that failure is erased once the agent gives a definite result.
-    is_in_burst = rules.version >= entries.PATIENCE and entry.event is not msgspec.UNSET and entry.event.is_repeat
+    is_in_burst = entry.event is not msgspec.UNSET and entry.event.is_repeat
     if changed and not is_repeated_failure and not marks and not is_in_burst:
-        status.increment_fail_count(state.cib, entry, resolves_on_fail=rules.version >= entries.RESOLVED_ON_FAIL)
-    if changed and entry.operation == "start" and rules.version >= entries.CRASH_LOOPS:
+        status.increment_fail_count(state.cib, entry)
+    if changed and entry.operation == "start":
         crash_loops.update_waivable_ban(state.cib, entry)
     if is_connect_result(entry):
         with (
-            keeping_locks(state.cib, entry.resource, is_enabled=has_locks),
-            marking_abandoned_migrations(state, rules.version),
+            keeping_locks(state.cib, entry.resource),
+            marking_abandoned_migrations(state),
         ):
-            record_connect(state, entry, tracks_unseen=rules.version >= entries.UNSEEN_FAILURES)
-        if rules.version >= entries.PATIENCE:  # The remote node may have been the source of a migration.
-            probe_unconfirmed_arrivals(state.cib)
+            record_connect(state, entry)
+        probe_unconfirmed_arrivals(state.cib)  # The remote node may have been the source of a migration.
     elif is_disconnect_result(entry):
-        record_disconnect(state, entry, keeps_shutdown_request=rules.version >= entries.AWAITED_REMOTES)
+        record_disconnect(state, entry)
     _increment_if_changed(state, changed)
     return EntryOutcome()
 
 
 @contextmanager
-def marking_abandoned_migrations(state: ReplicatedState, rules_version: int) -> Iterator[None]:
+def marking_abandoned_migrations(state: ReplicatedState) -> Iterator[None]:
     """Mark the targets of the migrations whose requests a block drops, as their results would have done.
 
     A probe or a stop during the migration has removed the first mark, although the resource could still arrive.
     """
     migrations = [request for request in state.pending_actions.values() if request.migrates_to]
     yield
-    for request in migrations if rules_version >= entries.PATIENCE else ():
+    for request in migrations:
         if request.key not in state.pending_actions:
             _drop_probes(state, request.migrates_to, request.resource)
             history = status.find_history(state.cib, request.migrates_to, request.resource)
@@ -579,7 +539,7 @@ def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rule
             at=entry.at,
             localized_reason=cause,
         )
-        fence = FenceState(request=entry_for_rules(rules.version, request))
+        fence = FenceState(request=request)
         state.fences[entry.id] = fence
     fence.result = entry
     state.trim_fences()
@@ -591,9 +551,9 @@ def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rule
             state, entry.target, Presence.PRESUMED_OFF if entry.device == SELF_FENCING_DEVICE else Presence.DOWN
         )
         may_follow_rival = entry.by_hand and record.id and not rules.can_commit_configuration
-        if may_follow_rival and rules.version >= entries.CONFIRMED_RIVALS:
+        if may_follow_rival:
             _increment_if_changed(state, forget_stops_on_remotes(state))
-        if entry.by_hand and rules.version >= entries.HEALING and fencing_needs(state.cib).are_all_exempt:
+        if entry.by_hand and fencing_needs(state.cib).are_all_exempt:
             write_confirmed_nodes(state.cib, read_confirmed_nodes(state.cib) | {entry.target})
         if entry.by_hand:  # a manual confirmation also completes the node's other open fencings
             for other_fence in state.fences.values():
@@ -606,14 +566,12 @@ def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rule
     return EntryOutcome()
 
 
-def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_version: int = entries.RULES) -> None:
+def mark_stopped(state: ReplicatedState, name: str, presence: Presence) -> None:
     """Mark a node as known to run no resources: erase its history and attributes, and drop its pending actions.
 
     A clean shutdown proves that only for the resources that were stopped before it. If others may still run there, the
     node becomes `LEFT_WITH_SERVICES`. Its history is then kept, and so are its attributes, which may put it in
     maintenance.
-
-    `rules_version` is the newest version of the rules that all members support.
     """
     record = state.record(name)
     record.leaving = False
@@ -621,7 +579,7 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
     hosted_remotes = {
         action.node for action in state.pending_actions.values() if action.executor == name != action.node
     }
-    with marking_abandoned_migrations(state, rules_version):
+    with marking_abandoned_migrations(state):
         for request in [action for action in state.pending_actions.values() if name in (action.executor, action.node)]:
             state.pending_actions.pop(request.key)
     for node in sorted(hosted_remotes):
@@ -629,12 +587,10 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
             state.cib, node, [key for key, request in state.pending_actions.items() if request.node == node]
         )
     if presence is Presence.LEFT:
-        if rules_version >= entries.REFUTED_FENCINGS:
-            forget_first_probes(state.cib, name)
+        forget_first_probes(state.cib, name)
         unseen.forget_served_elsewhere(state.cib, name)
         # a "holder" is a node that has left the cluster with services still running
-        if rules_version >= entries.UNSEEN_FAILURES:
-            mark_as_holder(state.cib, name, record.boot_id)  # undone below if no service may still run there
+        mark_as_holder(state.cib, name, record.boot_id)  # undone below if no service may still run there
     if presence is Presence.LEFT and possibly_active_resources(state.cib, name):
         drop_notices_of_node(state.owed_notices, name)
         record.presence = Presence.LEFT_WITH_SERVICES
@@ -643,8 +599,8 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
     else:
         record.presence = presence
         on_node_lost(state.live_instances, state.owed_notices, name)
-        keeps_locks = presence is Presence.LEFT and rules_version >= entries.SHUTDOWN_LOCKS  # fencing ends them
-        with keeping_locks(state.cib, name, is_enabled=keeps_locks):
+        # Fencing ends the shutdown locks.
+        with keeping_locks(state.cib, name) if presence is Presence.LEFT else nullcontext():
             status.erase_node_history_and_attributes(state.cib, name)
         probe_unconfirmed_arrivals(state.cib)
     write_node_state(state, name)

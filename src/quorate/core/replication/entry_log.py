@@ -87,7 +87,7 @@ class EntryLog(Replica):
         shared_rules = rules.ApplyContext(
             feature_set=plan.feature_set, can_commit_configuration=may_change, version=plan.rules_version
         )
-        if isinstance(entry, entries.Change) and plan.rules_version >= entries.PATIENCE:
+        if isinstance(entry, entries.Change):
             outcome = self._apply_change(entry, shared_rules)
         else:
             outcome = apply_with_membership(self.state, entry, shared_rules)
@@ -109,7 +109,7 @@ class EntryLog(Replica):
             forced = isinstance(entry, entries.Change) and entry.forced
             self._commits.add(UncommittedEntry(index, entry, is_own, outcome.changes_configuration, forced))
             if outcome.changes_configuration and isinstance(entry, entries.Change):
-                begins_fork = self._begin_branch(plan.rules_version)
+                begins_fork = self._begin_branch()
                 self._disk_saver.save_change(
                     index, entry, self._now, is_provisional=is_provisional, begins_fork=begins_fork
                 )
@@ -149,12 +149,12 @@ class EntryLog(Replica):
         self._acknowledge()
         self._commit_ready_entries()
 
-    def _begin_branch(self, rules_version: int) -> bool:
+    def _begin_branch(self) -> bool:
         """Note a change of the configuration, and return whether it is this view's first change of a fork.
 
         Each view branches off anew, because a fork can split again, and a power cut can undo its first change.
         """
-        if not self.state.fork_name or self._branch_epoch == self.epoch or rules_version < entries.FORK_BRANCHES:
+        if not self.state.fork_name or self._branch_epoch == self.epoch:
             return False
         self._branch_epoch = self.epoch
         return True

@@ -11,8 +11,7 @@ the same two steps, and gets the same result:
 Each view gets a number, its *epoch*, which every member records on disk (`promised` in a hello). A member is *synced*
 if it held the state of its previous view; a member whose manager has just started is not.
 
-A test such as `plan.rules_version >= entries.PROMISES` enables a newer behaviour only if all members support it. See
-also rules 4, 5, 6 and 8 of the log, in docs/dev/rules.md.
+See also rules 4, 5, 6 and 8 of the log, in docs/dev/rules.md.
 """
 
 from __future__ import annotations
@@ -40,7 +39,8 @@ from quorate.model.cib.options import literal_option_values
 from quorate.model.cib.private import publish_hidden_by_remotes
 from quorate.model.cib.shutdown_locks import keeping_locks
 from quorate.model.engine.group import View
-from quorate.model.entries import MAJORITY_STEP, RULES, Hello
+from quorate.model.entries import MAJORITY_STEP, Hello
+from quorate.model.rule_versions import RULES
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import agreed_settings, is_configured_node
 from quorate.model.values import parse_digits
@@ -66,11 +66,11 @@ from .remotes import (
     reprobe_node,
     reprobe_remotes_of,
 )
-from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
+from .state import ReplicatedState
 from .unseen import is_still_followed, set_followed_since_boot
 
 # A status is *blank* until it has been in a view that had a majority or could write. It lacks the cluster's tickets,
-# shutdown locks and fencings, so a hello lowers its `num_updates` below any real count. All releases compare that alike.
+# shutdown locks and fencings, so a hello lowers its `num_updates` below any real count.
 BLANK_STATUS_OFFSET = VERSION_MAX + 1
 
 # The functions below compute the plan for a view: the source, the new epoch, which members need a snapshot, what
@@ -168,7 +168,7 @@ def _pick_status_source(hellos: Sequence[Hello], newest: Hello) -> Hello:
     A status from an earlier lineage has missed a view with quorum, which may have revoked a ticket or seen a stopped
     node start. One with other settings may name other nodes.
     """
-    if not has_blank_status(newest) or any(hello.rules < entries.SEPARATE_STATUS for hello in hellos):
+    if not has_blank_status(newest):
         return newest
     candidates = (
         hello
@@ -231,7 +231,7 @@ def is_majority(hellos: Sequence[Hello], source: Hello) -> bool:
     While the set of voters (the "electorate") is changing, the source knows several sets, and a majority of each is
     needed.
 
-    If a member runs an earlier release that sends no electorates, all members count the votes as that release does.
+    A member sends no electorates until it has agreed settings. The votes in the hellos count then.
     """
     if all(hello.electorates for hello in hellos):
         tallies = [
@@ -279,36 +279,25 @@ def establish_view_state(
     agreed = agreed_settings(state.cib)
     for name, node_id in configured_nodes if agreed is None else ():
         state.record(name).id = node_id
-    if plan.rules_version < entries.LOCALIZED_REASONS:
-        for fence in state.fences.values():
-            fence.request = entry_for_rules(plan.rules_version, fence.request)
-            fence.result = (
-                fence_result_for_rules(plan.rules_version, fence.result) if fence.result is not None else None
-            )
-    running_keys = (
-        {(name, key) for name, hello in hellos.items() for key in hello.running}
-        if plan.rules_version >= entries.ORDERS_END
-        else ()
-    )
+    running_keys = {(name, key) for name, hello in hellos.items() for key in hello.running}
     split_arrivals = find_split_arrivals(state.cib, plan.members_with_own_history)
-    with marking_abandoned_migrations(state, plan.rules_version):
+    with marking_abandoned_migrations(state):
         for name in sorted(hellos):
-            with keeping_locks(state.cib, None, is_enabled=plan.rules_version >= entries.SHUTDOWN_LOCKS):
+            with keeping_locks(state.cib, None):
                 _admit_member(state, plan, hellos[name], running_keys)
     absent_nodes = read_confirmed_nodes(state.cib).difference(hellos)
     write_confirmed_nodes(state.cib, frozenset(name for name in absent_nodes if is_configured_node(state.cib, name)))
     previous_presences = state.presences
     # With `may_be_overtaken`, the source has lacked quorum for a long time. Another partition may have won the vote of
     # an external tie-breaker in the meantime.
-    if plan.rules_version >= entries.PROMISES and plan.needs_snapshot and hellos[plan.source].may_be_overtaken:
+    if plan.needs_snapshot and hellos[plan.source].may_be_overtaken:
         _mark_absent_lost_again(state, hellos, agreed.awaited_nodes if agreed is not None else ())
-        if plan.rules_version >= entries.PATIENCE:
-            forget_stops_on_remotes(state)
+        forget_stops_on_remotes(state)
     for name in sorted(state.nodes):
         if name not in hellos:
-            _mark_absent(state, name, view, plan.rules_version)
+            _mark_absent(state, name, view)
         if name in idle_nodes and state.presence(name) is not Presence.LEFT:
-            mark_stopped(state, name, Presence.LEFT, plan.rules_version)
+            mark_stopped(state, name, Presence.LEFT)
     sync_nodes_with_settings(state, agreed)
     if any(
         presence is Presence.LOST and previous_presences[name] is not presence
@@ -316,11 +305,9 @@ def establish_view_state(
         if name in previous_presences
     ):
         _mark_rebooted_lost(state)
-    if plan.rules_version >= entries.SPLIT_MIGRATIONS:
-        probe_after_split(state.cib, hellos, plan.members_with_own_history, split_arrivals)
+    probe_after_split(state.cib, hellos, plan.members_with_own_history, split_arrivals)
     probe_unconfirmed_arrivals(state.cib)
-    if plan.rules_version >= entries.MEMBERS_PRIVACY:
-        publish_hidden_by_remotes(state.cib)
+    publish_hidden_by_remotes(state.cib)
     increment_num_updates(state)
 
 
@@ -384,7 +371,7 @@ def _admit_member(
 
     A member that was synced in another partition may have changed what runs on it.
     """
-    if plan.rules_version >= entries.FORMER_NAMES and not is_configured_node(state.cib, hello.node):
+    if not is_configured_node(state.cib, hello.node):
         # it will rejoin under its new name, and is probed then
         hello = msgspec.structs.replace(hello, status=None)
     record = state.record(hello.node)
@@ -392,9 +379,7 @@ def _admit_member(
     has_restarted = record.incarnation not in (0, hello.incarnation)
     has_own_history = not has_restarted and hello.node in plan.members_with_own_history
     # "followed" means that the log has recorded every action on this node since its boot (see the module `unseen`)
-    is_followed = plan.rules_version >= entries.UNSEEN_FAILURES and is_still_followed(
-        state.cib, record, hello, has_own_history=has_own_history
-    )
+    is_followed = is_still_followed(state.cib, record, hello, has_own_history=has_own_history)
     if has_rebooted:
         on_node_lost(state.live_instances, state.owed_notices, hello.node)
     if has_rebooted or has_restarted or hello.node in plan.members_with_unknown_history:
@@ -405,31 +390,20 @@ def _admit_member(
             status.replace_node_state(state.cib, hello.status)
         if not is_from_disk and record.boot_id != hello.boot_id:
             status.erase_node_history_and_attributes(state.cib, hello.node)
-        elif (
-            not hello.synced
-            and not is_from_disk
-            and plan.rules_version >= entries.HANDOVERS
-            and is_reloading(state.cib, hello.node)
-        ):
-            if plan.rules_version >= entries.PAST_FAILURES:
-                drop_past_monitor_failures(state.cib, hello.node)
-                mark_ended_monitors(state.cib, hello.node)
-            hand_over_history(
-                state.cib, hello.node, hello.active, trust_migrations=plan.rules_version >= entries.TRUE_HISTORIES
-            )
+        elif not hello.synced and not is_from_disk and is_reloading(state.cib, hello.node):
+            drop_past_monitor_failures(state.cib, hello.node)
+            mark_ended_monitors(state.cib, hello.node)
+            hand_over_history(state.cib, hello.node, hello.active)
         else:
             reset_history_for_probing(state.cib, hello.node)
-        if plan.rules_version >= entries.HEALING:
-            restore_running_histories(state.cib, hello)
+        restore_running_histories(state.cib, hello)
         drop_pending_actions(state, hello.node, kept_keys=())
-        if plan.rules_version >= entries.WATCHDOGS and is_configured_node(state.cib, hello.node):
+        if is_configured_node(state.cib, hello.node):
             mark_unrecorded_services(state.cib, hello.node, hello.active)
             if has_restarted and not hello.synced:
                 forget_closed_connections(state, hello.node, hello.active)
             elif (
-                plan.rules_version >= entries.PATIENCE
-                and hello.node in plan.members_with_own_history
-                and hello.status is not None
+                hello.node in plan.members_with_own_history and hello.status is not None
             ):  # The new manager has been at work in another partition.
                 reprobe_remotes_of(state, hello.node)
                 forget_closed_connections(state, hello.node, open_connections(hello.status))
@@ -437,21 +411,19 @@ def _admit_member(
         status.replace_node_state(state.cib, hello.status)
         unreported_operations = find_unreported_operations(state.pending_actions.values(), hello.node, hello.running)
         drop_pending_actions(state, hello.node, kept_keys=hello.running)
-        if plan.rules_version >= entries.WATCHDOGS:
-            for request in unreported_operations:  # The probe's result opens the notice.
-                reprobe_node(state, request.node, request.resource)
-        if plan.rules_version >= entries.TRUE_HISTORIES:
-            reprobe_remotes_of(state, hello.node)  # its history shows which remote connections it had
-        if plan.rules_version >= entries.RETURNS_ALIVE and stop_evidence(record.presence) is not None:
+        for request in unreported_operations:  # The probe's result opens the notice.
+            reprobe_node(state, request.node, request.resource)
+        reprobe_remotes_of(state, hello.node)  # its history shows which remote connections it had
+        if stop_evidence(record.presence) is not None:
             # The cluster has counted this node's clone instances as stopped. Probe again, so that the other instances
             # are notified of those that turn out to be running.
             reprobe_node(state, hello.node)
     else:
         drop_pending_actions(state, hello.node, kept_keys=hello.running)
-    if plan.rules_version >= entries.REFUTED_FENCINGS and record.presence is Presence.DOWN and not has_rebooted:
+    if record.presence is Presence.DOWN and not has_rebooted:
         # the node was reported as fenced, but is back in the same boot
-        refute_fencing(state, hello.node, hello.boot_id, plan.rules_version)
-    _void_obsolete_fencings(state, hello, running_keys, plan.rules_version)
+        refute_fencing(state, hello.node, hello.boot_id)
+    _void_obsolete_fencings(state, hello, running_keys)
     record.id = hello.node_id
     record.boot_id = hello.boot_id
     record.incarnation = hello.incarnation
@@ -461,15 +433,12 @@ def _admit_member(
     record.presence = Presence.JOINING
     write_node_state(state, hello.node)
     set_followed_since_boot(state.cib, hello.node, is_followed)
-    if plan.rules_version >= entries.NODE_CORES and isinstance(hello.cores, int):
+    if isinstance(hello.cores, int):
         record_cores(state.cib, hello.node, hello.cores)
-    if plan.rules_version >= entries.MACHINE_KINDS:
-        record_machine_kind(state.cib, hello.node, hello.machine_kind)
+    record_machine_kind(state.cib, hello.node, hello.machine_kind)
 
 
-def _void_obsolete_fencings(
-    state: ReplicatedState, hello: Hello, running_keys: Collection[tuple[str, str]], rules_version: int
-) -> None:
+def _void_obsolete_fencings(state: ReplicatedState, hello: Hello, running_keys: Collection[tuple[str, str]]) -> None:
     """Cancel the open fencing requests that a member's hello makes obsolete.
 
     A request is obsolete if the member is its target and has rebooted, or if the member should execute it but is not
@@ -501,7 +470,7 @@ def _void_obsolete_fencings(
                 at=request.at,
                 localized_reason=entries.localized_field(cause),  # `reason` as a localized message
             )
-            fence.result = fence_result_for_rules(rules_version, result)
+            fence.result = result
 
 
 def _mark_rebooted_lost(state: ReplicatedState) -> None:
@@ -529,7 +498,7 @@ def _mark_rebooted_lost(state: ReplicatedState) -> None:
             write_node_state(state, name)
 
 
-def _mark_absent(state: ReplicatedState, name: str, view: View, rules_version: int) -> None:
+def _mark_absent(state: ReplicatedState, name: str, view: View) -> None:
     """Update a known node that is not a member of this view.
 
     If it was present, it has now left cleanly, or is in its grace period (only its manager is gone), or is lost.
@@ -538,7 +507,7 @@ def _mark_absent(state: ReplicatedState, name: str, view: View, rules_version: i
     if record.presence not in (Presence.ONLINE, Presence.JOINING, Presence.IN_GRACE_PERIOD):
         return
     if record.leaving:
-        mark_stopped(state, name, Presence.LEFT, rules_version)
+        mark_stopped(state, name, Presence.LEFT)
         return
     presence = Presence.IN_GRACE_PERIOD if record.id in view.nodes else Presence.LOST
     if presence is record.presence:

@@ -39,13 +39,11 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.file_comparison import collect_voting_settings, voting_settings
 from quorate.model import entries
 from quorate.model.cib import CibError, status
-from quorate.model.cib.confirmed_nodes import write_confirmed_nodes
 from quorate.model.cib.holdings import possibly_active_resources
-from quorate.model.cib.uncommitted_overlaps import write_suspended_ids
 from quorate.model.engine import group
 from quorate.model.entries import Ack, Hello, Message, MessageFragment, Proceed, Snapshot, Synced
 from quorate.model.ids import SECOND
-from quorate.model.rule_versions import OLDEST_RULES
+from quorate.model.rule_versions import OLDEST_RULES, RULES
 from quorate.model.settings.agreed import agreed_settings
 from quorate.model.words import in_words
 
@@ -69,7 +67,7 @@ from .replica import Phase
 from .saving import cib_version_tuple, fork_effects
 from .state import ReplicatedState
 from .unsaved import UnsavedState
-from .unseen import normalize_never_seen_marks
+from .unseen import resume_marks
 
 HELLO_DEADLINE_NS = 3 * SECOND  # after this much silence, the view continues without the missing hellos
 HELLO_TIMER = "replication-hello"
@@ -136,11 +134,7 @@ class ReplicationMachine(EntryLog):
         if not isinstance(entry, entries.ActionRequest) or len(self._synced) < LARGE_VIEW_NODES_MIN:
             return False
         return self._is_holding_batch or (
-            self.is_synced
-            and not self.members_older_than(entries.REQUEST_BATCHES)
-            and self._outbox.can_send_now
-            and self._now != self._batch_sent_at
-            and self._has_open_batch
+            self.is_synced and self._outbox.can_send_now and self._now != self._batch_sent_at and self._has_open_batch
         )
 
     @property
@@ -267,11 +261,11 @@ class ReplicationMachine(EntryLog):
             self._send_hello(self.view, self._now)
 
     def _must_have_disk(self) -> bool:
-        """Return whether a member's release would take this node's memory for its disk, or a promise is only assumed.
+        """Return whether a promise is only assumed.
 
         Such a promise follows uncommitted options, and only the stored record of a later view corrects it.
         """
-        return bool(self.members_older_than(entries.PATIENCE)) or self.has_assumed_promises()
+        return self.has_assumed_promises()
 
     def _send_hello(self, view: group.View, now: int) -> None:
         keeps_mark = self._is_hello_held and self._disk_saver.may_have_survivor_mark
@@ -301,7 +295,7 @@ class ReplicationMachine(EntryLog):
             status=self._own_status() if self.has_state or self._left_with_services else None,
             fenced=self.state.fenced_boots,
             majority=self.electorate.majority,
-            rules=entries.RULES,
+            rules=RULES,
             least_rules=OLDEST_RULES,
             active=() if self.has_state else self.active_resources(),
             promises=self.self_fence_promises,  # how soon each node has promised to self-fence, encoded
@@ -461,7 +455,7 @@ class ReplicationMachine(EntryLog):
         self.any_member_has_seen_all_nodes = self._has_all_voters() or any(
             hello.ever_quorate for hello in self._hellos.values()
         )
-        self._normalize_status_marks(plan)
+        resume_marks(self.state.cib)
         own_name = self.identity.node
         if own_name in (plan.source, plan.configuration_source) and plan.needs_snapshot:
             self._send(
@@ -479,18 +473,8 @@ class ReplicationMachine(EntryLog):
             self._start_view_from(self.state)
 
     def _accept_provisional_changes(self, source_state: ReplicatedState, plan: SyncPlan) -> None:
-        if plan.needs_snapshot and plan.rules_version >= entries.HEALING:
+        if plan.needs_snapshot:
             self._outputs += provisional.accept_offers(source_state, self._hellos.values(), plan)
-
-    def _normalize_status_marks(self, plan: SyncPlan) -> None:
-        """Rewrite the "never seen running" marks in the status section so that members with different releases read
-        them alike (see the module `unseen`).
-        """
-        normalize_never_seen_marks(self.state.cib, plan.rules_version, self._hellos.values(), plan.needs_snapshot)
-        if plan.rules_version < entries.PATIENCE:  # An earlier release would never remove this mark.
-            write_suspended_ids(self.state.cib)
-        if plan.rules_version < entries.HEALING:
-            write_confirmed_nodes(self.state.cib)
 
     def _exclude_foreign_members(self) -> bool:
         """Exclude the members with another cluster's state. Return whether this node itself is excluded.

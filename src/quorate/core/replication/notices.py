@@ -22,7 +22,7 @@ from collections.abc import Collection, Iterable, MutableMapping
 import msgspec
 
 from quorate.model.cib.status import is_failed_result
-from quorate.model.entries import REQUESTED_NOTICES, TRUE_HISTORIES, ActionRequest, ActionResult
+from quorate.model.entries import ActionRequest, ActionResult
 from quorate.model.return_codes import OCF_NOT_RUNNING, OCF_OK, OCF_PROMOTED, OP_STATUS_COMPLETE
 
 NOTIFIED_OPERATIONS = ("demote", "stop", "start", "promote")  # in the order of their notifications
@@ -243,7 +243,6 @@ def update_live_instances(
     owed_notices: OwedNotices,
     request: ActionRequest,
     result: ActionResult,
-    rules_version: int,
 ) -> None:
     """Update the live instances from a finished operation, and add the notifications for what a probe has discovered."""
     instance, operation, rc = (request.node, request.resource), request.operation, result.rc
@@ -256,44 +255,16 @@ def update_live_instances(
         record = live_instances[instance] = LiveInstanceRecord(request, operation == "promote" or rc == OCF_PROMOTED)
         if operation != "monitor":
             return
-        change, is_mixed = "promote" if record.is_promoted else "demote", rules_version < REQUESTED_NOTICES
-        if previous_record is None:
-            if is_mixed and rules_version >= TRUE_HISTORIES:
-                _on_instance_found(live_instances, owed_notices, instance)
-        elif previous_record.is_promoted != record.is_promoted and (
-            is_mixed or previous_record.request.operation == change
+        change = "promote" if record.is_promoted else "demote"
+        if (
+            previous_record is not None
+            and previous_record.is_promoted != record.is_promoted
+            and previous_record.request.operation == change
         ):
             instances = _siblings(live_instances, instance) | {instance: previous_record}
             owed_notices[instance] = OwedNotice(
                 _synthetic_request(change, instance, record, instances), tuple(sorted(instances))
             )
-
-
-def _on_instance_found(live_instances: LiveInstances, owed_notices: OwedNotices, instance: CloneInstanceKey) -> None:
-    """Open promote notices after a probe has found an unknown instance, as members of earlier releases do.
-
-    If the found instance is promoted, all instances are notified of that. The found instance is in turn notified of
-    every other promoted instance.
-    """
-    siblings = _siblings(live_instances, instance)
-    instances = siblings | {instance: live_instances[instance]}
-    for promoted_instance in [candidate for candidate, record in instances.items() if record.is_promoted]:
-        promoted_record, notice = live_instances[promoted_instance], owed_notices.get(promoted_instance)
-        recipients = (
-            set(instances)
-            if promoted_instance == instance
-            else {instance, *(notice.recipients if notice is not None else ())}
-        )
-        if notice is None or notice.request.operation != "promote":
-            request = _synthetic_request(
-                "promote",
-                promoted_instance,
-                promoted_record,
-                instances | {promoted_instance: LiveInstanceRecord(promoted_record.request, False)},
-            )
-        else:
-            request = notice.request
-        owed_notices[promoted_instance] = OwedNotice(request, tuple(sorted(recipients)))
 
 
 def find_unreported_operations(

@@ -97,8 +97,8 @@ def accept_offers(state: ReplicatedState, hellos: Collection[Hello], plan: SyncP
 
 
 def _takes_minority_offers(plan: SyncPlan) -> bool:
-    """Return whether the view has a majority and knows such offers. Only a majority knows that nothing has changed."""
-    return plan.rules_version >= entries.MINORITY_OFFERS and plan.epoch % MAJORITY_STEP == 0
+    """Return whether the view has a majority. Only a majority knows that nothing has changed."""
+    return plan.epoch % MAJORITY_STEP == 0
 
 
 def _is_safe_to_take(state: ReplicatedState, cib: Cib, hellos: Collection[Hello]) -> bool:

@@ -15,8 +15,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence
 from quorate.model.cib import Cib
-from quorate.model.entries import FABRIC_FENCES, RULES, FenceResult
-from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES, is_fabric_device
+from quorate.model.entries import FenceResult
+from quorate.model.fencing.agents import is_fabric_device
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.fencing.devices import UNKNOWN_AGENT
 from quorate.model.fencing.outcomes import FenceOutcome
@@ -44,15 +44,11 @@ def result_reason(result: FenceResult) -> LocalizedText:
     return say("reasons.ran-on") if is_refuted(result) else result.why
 
 
-def is_refutable(cib: Cib, device: str, rules_version: int = RULES) -> bool:
+def is_refutable(cib: Cib, device: str) -> bool:
     """Return whether a node that still runs contradicts this device's success. That does not mean that the success
     proves the node off (`model/fencing/outcomes`).
     """
-    return not any(
-        is_fabric_device(configured) if rules_version >= FABRIC_FENCES else configured.agent in GUARD_SCRIPT_PREFIXES
-        for configured in read_devices(cib)
-        if configured.id == device
-    )
+    return not any(is_fabric_device(configured) for configured in read_devices(cib) if configured.id == device)
 
 
 def presumed_device(cib: Cib, node: str) -> str:
@@ -70,7 +66,7 @@ def own_fencing_report(cib: Cib, device: str, executor: str) -> fx.Report:
     return fx.Report(severity="critical", code="fenced-and-alive", fields=fields | {"remedy": remedy})
 
 
-def refute_fencing(state: ReplicatedState, node: str, boot_id: str, rules_version: int = RULES) -> None:
+def refute_fencing(state: ReplicatedState, node: str, boot_id: str) -> None:
     """Mark the node's latest confirmed fencing as refuted, if the node is back with the same boot id and so was never
     off.
 
@@ -79,11 +75,7 @@ def refute_fencing(state: ReplicatedState, node: str, boot_id: str, rules_versio
     for fence in reversed(state.fences.values()):
         result = fence.result
         if result is not None and result.confirmed and result.target == node and result.action != "on":
-            if (
-                not result.by_hand
-                and result.boot_id == boot_id
-                and is_refutable(state.cib, result.device, rules_version)
-            ):
+            if not result.by_hand and result.boot_id == boot_id and is_refutable(state.cib, result.device):
                 fence.result = msgspec.structs.replace(
                     result, reason=STILL_RUNNING_REASON, localized_reason=msgspec.UNSET
                 )

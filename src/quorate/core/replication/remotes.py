@@ -63,12 +63,8 @@ def is_late_failure(state: ReplicatedState, result: ActionResult) -> bool:
     return is_given_up and stop_evidence(state.presence(result.node)) is not None
 
 
-def record_connect(state: ReplicatedState, result: ActionResult, *, tracks_unseen: bool) -> None:
-    """Record that the connection to a remote or guest node is up, and the boot id that the node reported.
-
-    `tracks_unseen` is true if all members support the marks for resources that were never seen on a node
-    (`core/replication/unseen`).
-    """
+def record_connect(state: ReplicatedState, result: ActionResult) -> None:
+    """Record that the connection to a remote or guest node is up, and the boot id that the node reported."""
     name, boot_id = result.resource, result.output
     record = state.record(name)
     is_same_boot = record.boot_id == boot_id and stop_evidence(record.presence) is None
@@ -85,7 +81,7 @@ def record_connect(state: ReplicatedState, result: ActionResult, *, tracks_unsee
     mark_connected(state.cib, name)
     if not is_same_boot:
         # after a fresh boot, the cluster sees every action on the node, so it knows what was never started there
-        set_followed_since_boot(state.cib, name, tracks_unseen)
+        set_followed_since_boot(state.cib, name, True)
 
 
 def follow_new_remotes(cib: Cib, earlier_names: frozenset[str]) -> None:
@@ -132,7 +128,7 @@ def forget_stops_on_remotes(state: ReplicatedState) -> bool:
                 cib, HistoryCleared(request_id="", node=None, resource=name, failures_only=True)
             )
         unpromoted_instances = _unpromoted_instances(cib, name)
-        with keeping_locks(cib, name, is_enabled=True):
+        with keeping_locks(cib, name):
             for history in node_state.findall("lrm/lrm_resources/lrm_resource[lrm_rsc_op]"):
                 if not may_be_running(history) or history.get("id") in unpromoted_instances:
                     forget_history(history)
@@ -204,17 +200,15 @@ def reprobe_node(state: ReplicatedState, name: str, resource: str | None = None)
     clear_history(state.cib, HistoryCleared(request_id="", node=name, resource=resource, failcounts=False))
 
 
-def record_disconnect(state: ReplicatedState, result: ActionResult, *, keeps_shutdown_request: bool) -> None:
-    """Record that a connection was stopped. Unless another node has the connection, the remote node is offline and its
-    shutdown request is cleared.
+def record_disconnect(state: ReplicatedState, result: ActionResult) -> None:
+    """Record that a connection was stopped. Unless another node has the connection, the remote node is offline.
 
-    With `keeps_shutdown_request`, the request stays until the remote node answers again (`core/remotes/offline`), so
-    that no node makes futile attempts to connect. A guest node does not need this: if its connection fails, its virtual
-    machine is restarted.
+    Its shutdown request stays until it answers again (`core/remotes/offline`), so that no node makes futile attempts to
+    connect. That of a guest node is cleared: if its connection fails, its virtual machine is restarted.
     """
     name, resources = result.resource, state.cib.section("resources")
     if not connection_host(state.cib, name):
-        if not keeps_shutdown_request or resources is None or name not in remote_nodes_in(resources):
+        if resources is None or name not in remote_nodes_in(resources):
             status.set_attribute(state.cib, name, "shutdown", None)
         mark_disconnected(state.cib, name)
 

@@ -214,7 +214,7 @@ class Replica:
         if not self.disk_problems or len(self._synced) != 2 or len(self.degraded_members) != 1:
             return None
         (name,), electorate = self._synced.keys() - self.degraded_members.keys(), self.electorate
-        if len(electorate.names) != 2 or electorate.former is not None or self.members_older_than(entries.SOLE_DISK):
+        if len(electorate.names) != 2 or electorate.former is not None:
             return None
         if not self.blocking_disks or name in self.unstored_members or self.marked_survivors:
             return None

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import hashlib
 from collections import OrderedDict
-from typing import TypeVar
 
 import msgspec
 
@@ -66,32 +65,6 @@ class FenceState(msgspec.Struct, kw_only=True):
     @property
     def is_open(self) -> bool:
         return self.result is None
-
-
-_EntryWithReason = TypeVar("_EntryWithReason", entries.ActionResult, entries.FenceRequest, entries.FenceResult)
-
-
-def entry_for_rules(rules_version: int, entry: _EntryWithReason) -> _EntryWithReason:
-    """Return the entry without the fields that the oldest member's release does not know.
-
-    That member would drop them, and the copies of the state would then differ. `rules_version` is the newest version of
-    the replication protocol that all members support.
-    """
-    return (
-        entry
-        if rules_version >= entries.LOCALIZED_REASONS
-        else msgspec.structs.replace(entry, localized_reason=msgspec.UNSET)
-    )
-
-
-def fence_result_for_rules(rules_version: int, result: entries.FenceResult) -> entries.FenceResult:
-    """Return a fencing result in the form that all members store; see `entry_for_rules`."""
-    supported_result = (
-        result if rules_version >= entries.MEASURED_FENCINGS else msgspec.structs.replace(result, took_ms=msgspec.UNSET)
-    )
-    if rules_version < entries.FENCE_OUTCOMES:
-        supported_result = msgspec.structs.replace(supported_result, outcome=msgspec.UNSET)
-    return entry_for_rules(rules_version, supported_result)
 
 
 class _NodeRow(msgspec.Struct, frozen=True, array_like=True):

@@ -13,8 +13,6 @@ on it without the log's knowledge, such as another partition of a split cluster 
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
 from quorate.core.quorum.conditions import is_present
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import Element, parse_fragment
@@ -35,7 +33,7 @@ from quorate.model.cib.status_marks import (
     is_never_seen,
     is_running_elsewhere,
 )
-from quorate.model.entries import COUNTED_QUESTIONS, UNSEEN_FAILURES, ActionRequest, ActionResult, Hello
+from quorate.model.entries import ActionRequest, ActionResult, Hello
 from quorate.model.return_codes import (
     OCF_INVALID_PARAMETER,
     OCF_NOT_INSTALLED,
@@ -67,57 +65,14 @@ def set_followed_since_boot(cib: Cib, node: str, followed: bool) -> None:
         del state.attrib[LOGGED_SINCE_BOOT_ATTRIBUTE]
 
 
-def normalize_never_seen_marks(
-    cib: Cib, rules_version: int, hellos: Collection[Hello], recipients: Collection[str]
-) -> None:
-    """Rewrite the never-seen marks so that members with different releases read them alike.
-
-    This is called after a membership change, before the state is sent to the members that lack it.
-
-    `hellos` are the messages in which the members describe themselves. `rules_version` is the version of the log's
-    rules that all members support. `recipients` are the members that will receive the state.
-
-    The marks are suspended or resumed by renaming their attribute (`suspend_marks`, `resume_marks`). Older releases
-    never rename them. So the marks are only renamed if every older member is about to receive the state; otherwise the
-    members' copies would differ.
-    """
-    # `COUNTED_QUESTIONS` is the version of the rules that counts repeated probes
-    older_members = {hello.node: hello.rules for hello in hellos if hello.rules < COUNTED_QUESTIONS}
-    # `UNSEEN_FAILURES` is the version of the rules that introduced the marks
-    if rules_version < UNSEEN_FAILURES:
-        unfollow_all_nodes(cib)
-    if older_members.keys() <= set(recipients):
-        suspend_marks(cib) if older_members and max(older_members.values()) < UNSEEN_FAILURES else resume_marks(cib)
-
-
-def unfollow_all_nodes(cib: Cib) -> None:
-    """Mark all nodes as not followed, before a member of an older release receives the state.
-
-    The older member would ignore the attribute and set no marks, so its state would diverge from the others'.
-    """
-    for name in status.node_names(cib):
-        set_followed_since_boot(cib, name, False)
-
-
-def suspend_marks(cib: Cib) -> None:
-    """Rename the marks so that only the scheduler obeys them, for as long as some members do not support them.
-
-    The scheduler thus still knows that the resource never ran on the marked node, and does not stop it on the node
-    where it really runs.
-    """
-    _rename_marks(cib, NEVER_SEEN_ATTRIBUTE, NEVER_SEEN_SUSPENDED_ATTRIBUTE)
-
-
 def resume_marks(cib: Cib) -> None:
-    """Restore the marks once all members support them again. Results that were recorded in the meantime take precedence
-    over the marks.
+    """Restore the marks that a mixed cluster of earlier releases has suspended, and that reloads have carried over.
+
+    Results that were recorded in the meantime take precedence over the marks.
     """
-    _rename_marks(cib, NEVER_SEEN_SUSPENDED_ATTRIBUTE, NEVER_SEEN_ATTRIBUTE)
-
-
-def _rename_marks(cib: Cib, old_name: str, new_name: str) -> None:
-    for record in cib.status.iterfind(f"node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op[@{old_name}]"):
-        record.set(new_name, record.attrib.pop(old_name))
+    path = f"node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op[@{NEVER_SEEN_SUSPENDED_ATTRIBUTE}]"
+    for record in cib.status.iterfind(path):
+        record.set(NEVER_SEEN_ATTRIBUTE, record.attrib.pop(NEVER_SEEN_SUSPENDED_ATTRIBUTE))
 
 
 def is_still_followed(cib: Cib, record: NodeRecord, hello: Hello, *, has_own_history: bool) -> bool:
@@ -147,11 +102,11 @@ def _may_run_resources(node_state: Element) -> bool:
     )
 
 
-def never_seen_marks_for(cib: Cib, entry: ActionRequest | ActionResult, *, counts_probes: bool) -> StatusMarks:
+def never_seen_marks_for(cib: Cib, entry: ActionRequest | ActionResult) -> StatusMarks:
     """Return the marks for the records of a probe or a stop. Call this before the entry is recorded.
 
     The mark of a failed stop is carried over to later probes, so that no stop is retried until the agent has given a
-    definite result. `counts_probes` is true if all members support counting the repeated probes.
+    definite result.
     """
     if entry.interval_ms or entry.operation not in ("monitor", "stop"):
         return {}
@@ -174,7 +129,7 @@ def never_seen_marks_for(cib: Cib, entry: ActionRequest | ActionResult, *, count
         NEVER_SEEN_ATTRIBUTE: RUNNING_ELSEWHERE if runs_elsewhere else NEVER_SEEN_HERE,
         **({NEVER_STARTED_ATTRIBUTE: "true"} if has_failed_stop else {}),
     }
-    return marks | (_probe_count_marks(history, entry) if counts_probes and has_failed_stop else {})
+    return marks | (_probe_count_marks(history, entry) if has_failed_stop else {})
 
 
 def _probe_count_marks(history: Element, entry: ActionRequest | ActionResult) -> StatusMarks:

@@ -60,8 +60,6 @@ class AclRule(msgspec.Struct, frozen=True, kw_only=True):
     reference: str | None = None  # The ID of the element that the permission applies to.
     tag: str | None = None  # The element name that the permission applies to (`object-type`).
     attribute: str | None = None
-    # Up to 0.3.0, a denial covered either an attribute or an element, and a grant for an attribute beat the latter.
-    is_narrow: bool = False
 
 
 _KINDS = {"read": Access.READ, "write": Access.WRITE, "deny": Access.DENY}
@@ -99,7 +97,7 @@ class Permissions:
         else:
             by_attribute = self.attributes.setdefault(element, {})
             by_attribute[rule.attribute] = max(rule.kind, by_attribute.get(rule.attribute, Access.NOTHING))
-        if rule.kind is Access.DENY and not rule.is_narrow and rule.attribute in (None, *element.attrib):
+        if rule.kind is Access.DENY and rule.attribute in (None, *element.attrib):
             self.elements[element] = Access.DENY
             self.attributes.pop(element, None)
 
@@ -181,7 +179,7 @@ def readable_copy(cib: Cib, user: str | None, groups: Collection[str] = (), now:
         return view if view is None or view is cib else view.copy()
 
 
-def permissions_of(cib: Cib, user: str, groups: Collection[str] = (), narrow_denials: bool = False) -> list[AclRule]:
+def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[AclRule]:
     """Return the ACL rules for a user, in document order.
 
     They come from `acl_permission` elements, and from the `read`, `write` and `deny` elements of old schemas.
@@ -200,10 +198,10 @@ def permissions_of(cib: Cib, user: str, groups: Collection[str] = (), narrow_den
             role = roles.get(reference.get("id"))
             if role is not None:
                 permissions += role.iterchildren("acl_permission", "read", "write", "deny")
-    return [rule for permission in permissions if (rule := _rule(permission, narrow_denials)) is not None]
+    return [rule for permission in permissions if (rule := _rule(permission)) is not None]
 
 
-def _rule(permission: Element, is_narrow: bool) -> AclRule | None:
+def _rule(permission: Element) -> AclRule | None:
     kind = _KINDS.get(permission.get("kind", str(permission.tag)))
     if kind is None:
         return None
@@ -213,7 +211,6 @@ def _rule(permission: Element, is_narrow: bool) -> AclRule | None:
         reference=permission.get("reference", permission.get("ref")),
         tag=permission.get("object-type", permission.get("tag")),
         attribute=permission.get("attribute"),
-        is_narrow=is_narrow,
     )
 
 

@@ -42,7 +42,6 @@ class AclChangeChecker:
         "_permissions_before",
         "_may_write_acls",
         "_groups",
-        "_narrow_denials",
         "_rules",
         "_enable_acl_before",
         "_user",
@@ -55,9 +54,7 @@ class AclChangeChecker:
         user: str,
         groups: Collection[str] = (),
         rules_override: Collection[AclRule] | None = None,
-        narrow_denials: bool = False,
     ) -> None:
-        self._narrow_denials = narrow_denials
         self._user, self._groups, self._rules_override = user, groups, rules_override
         self._rules = self._rules_in(cib)
         self._permissions_before = Permissions(cib, self._rules)
@@ -81,7 +78,7 @@ class AclChangeChecker:
     def _rules_in(self, cib: Cib) -> list[AclRule]:
         if self._rules_override is not None:
             return list(self._rules_override)
-        return permissions_of(cib, self._user, self._groups, self._narrow_denials)
+        return permissions_of(cib, self._user, self._groups)
 
     def _check_removals(self, edit: Edit) -> list[Diagnostic]:
         """Return errors for the elements that the user may not remove."""

@@ -18,9 +18,6 @@ INSTANCES_MAX = 256  # Per clone or bundle, unless the cluster has more nodes.
 # The meta attribute that names the guest node. It is set on the actions of a bundle's container, and of the connection
 # to any guest node.
 NODE = "bundle_node"
-# An attribute of the CIB's root that only the scheduler sees. It lists the cluster nodes whose quorate release is too
-# old to run resources inside bundles.
-OLD_MEMBERS_ATTRIBUTE = "bundles-rest"
 
 HOST_KEY_DIRECTORY = "/run/quorate-bundles"  # On the container's host: one key file for each guest node.
 # On the container's host: one directory for each guest node, which is its /var/log.
@@ -94,14 +91,3 @@ def host_control_port(bundle: Element) -> str:
 def has_guest_nodes(cib: Cib) -> bool:
     resources = cib.section("resources")
     return resources is not None and resources.find("bundle/primitive") is not None
-
-
-def copy_with_old_members(cib: Cib, members: tuple[str, ...]) -> Cib:
-    """Return a copy of the CIB that tells the scheduler that these cluster nodes run an older release of quorate.
-
-    The DC role may alternate between older and newer nodes, and each release uses a different container command.
-    Without this information, each new DC would restart the containers.
-    """
-    marked_cib = cib.copy()
-    marked_cib.root.set(OLD_MEMBERS_ATTRIBUTE, " ".join(members))
-    return marked_cib

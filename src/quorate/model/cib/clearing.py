@@ -9,7 +9,6 @@ Source: crm_resource(8), "--cleanup" and "--refresh"; the status sections of Pac
 
 from __future__ import annotations
 
-from quorate.model import entries
 from quorate.model.entries import HistoryCleared
 from quorate.model.return_codes import OP_STATUS_PENDING
 from quorate.model.text.patterns import lazy_pattern
@@ -23,7 +22,7 @@ from .status.records import MIGRATIONS
 from .status_marks import is_awaiting_probe
 
 
-def clear_history(cib: Cib, cleanup: HistoryCleared, rules_version: int = entries.RULES) -> bool:
+def clear_history(cib: Cib, cleanup: HistoryCleared) -> bool:
     """Clear operations and failures, and return whether anything changed.
 
     The fields of `cleanup` decide what is removed. A filter that is None matches everything.
@@ -36,10 +35,10 @@ def clear_history(cib: Cib, cleanup: HistoryCleared, rules_version: int = entrie
 
     A resource whose state is then unknown gets probed, even if it is no longer configured.
     """
-    changed = rules_version >= entries.KEPT_MIGRATION_FAILURES and clear_failed_migrations(cib, cleanup)
+    changed = clear_failed_migrations(cib, cleanup)
     for state in _node_states(cib, cleanup):
         if cleanup.history:
-            changed |= _clear_operations(state, cleanup, rules_version)
+            changed |= _clear_operations(state, cleanup)
         if cleanup.failcounts:
             changed |= _clear_failcounts(state, cleanup)
             if not cleanup.history:
@@ -90,7 +89,7 @@ def _node_states(cib: Cib, cleanup: HistoryCleared) -> list[Element]:
     return [state for state in cib.status.findall("node_state") if cleanup.node in (None, state.get("uname"))]
 
 
-def _clear_operations(state: Element, cleanup: HistoryCleared, rules_version: int) -> bool:
+def _clear_operations(state: Element, cleanup: HistoryCleared) -> bool:
     changed = False
     for element in state.findall("lrm/lrm_resources/lrm_resource"):
         if not cleanup.applies_to(element.get("id", "")):
@@ -104,8 +103,7 @@ def _clear_operations(state: Element, cleanup: HistoryCleared, rules_version: in
         else:
             to_remove = [record for record in element if _should_clear(record, cleanup)]
             clears_last_operation = any(record.get("id", "").endswith("_last_0") for record in to_remove)
-            if rules_version >= entries.FAILED_MIGRATIONS:
-                clears_last_operation |= any(map(_is_final_migration, to_remove))
+            clears_last_operation |= any(map(_is_final_migration, to_remove))
             clears_whole_history = bool(to_remove) and (
                 len(to_remove) == len(element) or cleanup.failures_only and clears_last_operation
             )

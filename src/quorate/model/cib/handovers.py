@@ -40,15 +40,12 @@ def is_reloading(cib: Cib, node: str) -> bool:
     return get_any_attribute(cib, node, RELOAD_ATTRIBUTE) is not None
 
 
-def hand_over_history(cib: Cib, node: str, active_resources: Collection[str], *, trust_migrations: bool = True) -> None:
+def hand_over_history(cib: Cib, node: str, active_resources: Collection[str]) -> None:
     """Update a node's history when its new manager has joined, in the same boot.
 
     `active_resources` are the resources that may be running there, according to the previous manager's own record.
-
-    With `trust_migrations`, a successful `migrate_from` counts as a clear state. Without it, the migrated resource is
-    probed, as earlier releases of quorate do.
     """
-    suffixes = ("_last_0", "_migrate_from_0") if trust_migrations else ("_last_0",)
+    suffixes = ("_last_0", "_migrate_from_0")
     unambiguous_histories = [history for history in _histories(cib, node) if _is_unambiguous(history, suffixes)]
     kept_histories = [
         history

@@ -70,7 +70,6 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     # The operation was checked when it was first made, and is only being replayed. ACLs and the schema are not checked
     # again.
     is_replay: bool = False
-    narrow_denials: bool = False  # An older member applies this operation too. See `AclRule.is_narrow`.
 
 
 class _RefusedError(Exception):
@@ -94,9 +93,7 @@ def apply(
         operation.within is not None or acl.is_restricted(cib, operation.user, operation.acl_time)
     )
     checker = (
-        AclChangeChecker(cib, operation.user or "", operation.groups, operation.within, operation.narrow_denials)
-        if needs_acl_check
-        else None
+        AclChangeChecker(cib, operation.user or "", operation.groups, operation.within) if needs_acl_check else None
     )
     try:
         _run_operation(edit, operation)

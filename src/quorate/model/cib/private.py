@@ -5,13 +5,8 @@ A *member* is a full cluster node, as opposed to a remote node. Private attribut
 ones. The scheduler, and clients that read or change the CIB, get the document without them
 (`without_private_attributes`).
 
-Whether an attribute is private is decided when it is first set. There are two sets of rules, because a cluster uses the
-old ones until all its members are upgraded:
-
-- The current rules (`set_attribute`): the first member that sets the attribute decides for all members. If it is
-  private on the members, it is private on remote nodes too. Otherwise each remote node decides for itself.
-- The old rules (`is_private_attribute`, `can_become_private`): the first node that set the attribute decided for all
-  nodes, even if it was a remote node.
+Whether an attribute is private is decided when it is first set. The first member that sets it decides for all members.
+If it is private on the members, it is private on remote nodes too. Otherwise each remote node decides for itself.
 """
 
 from __future__ import annotations
@@ -54,20 +49,6 @@ def get_any_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_
     """Return the value of a node's attribute, whether it is private or not."""
     pair = _find_private_pair(cib, node, name)
     return status.get_attribute(cib, node, name, set_type) if pair is None else pair.get("value")
-
-
-def is_private_attribute(cib: Cib, name: str) -> bool:
-    """Return whether an attribute is private on any node. A deleted one counts too, because it stays private when it is
-    set again.
-
-    This is called for every attribute that is set, so it checks all nodes in one pass.
-    """
-    return _exists_on_any_node(cib, status.PRIVATE_SET_TAG, name)
-
-
-def can_become_private(cib: Cib, name: str) -> bool:
-    """Return whether `--private` takes effect for this attribute, which it does only for a new one."""
-    return not any(_exists_on_any_node(cib, set_path, name) for set_path in _PUBLIC_SET_PATHS)
 
 
 def _exists_on_any_node(cib: Cib, set_path: str, name: str) -> bool:

@@ -7,9 +7,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from quorate.model.entries import BUNDLES, REMOTE_NODES
-
-from .bundles import all_guest_nodes, has_guest_nodes
+from .bundles import all_guest_nodes
 from .document import Cib, Element, element_xpath
 from .resolved import Resolver
 from .status import ensure_node_state, find_node_state
@@ -51,14 +49,6 @@ def remote_names(cib: Cib) -> frozenset[str]:
 def _read_remote_names(cib: Cib) -> frozenset[str]:
     resources = cib.section("resources")
     return frozenset(remote_and_guest_names(resources) if resources is not None else ())
-
-
-def min_rules_version_for_remotes(cib: Cib) -> int:
-    """Return the replication protocol version that every cluster node must support for this CIB's remote nodes.
-
-    `BUNDLES` and `REMOTE_NODES` are the versions that introduced those features.
-    """
-    return BUNDLES if has_guest_nodes(cib) else REMOTE_NODES
 
 
 def remote_nodes_in(resources: Element) -> list[str]:

@@ -58,14 +58,14 @@ def release_locks(cib: Cib, cleanup: HistoryCleared) -> bool:
 
 
 @contextmanager
-def keeping_locks(cib: Cib, node: str | None, *, is_enabled: bool) -> Iterator[None]:
+def keeping_locks(cib: Cib, node: str | None) -> Iterator[None]:
     """Restore the locks of a node, or of all nodes, after a block that may erase histories.
 
     A resource that may be running there afterwards is not locked again.
     """
     locks = [
         (name, {key: value for key in _KEPT_ATTRIBUTES if (value := history.get(key)) is not None})
-        for name, history in (_locked_histories(cib, node) if is_enabled else ())
+        for name, history in _locked_histories(cib, node)
     ]
     yield
     for name, attributes in locks:

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from unittest import mock
-
 import msgspec
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication import notices
 from quorate.core.replication.apply import mark_stopped
 from quorate.core.replication.notices import OwedNotice
 from quorate.core.replication.state import ReplicatedState
@@ -315,28 +312,6 @@ def test_an_overdue_demotion_is_announced_before_a_promotion() -> None:
     rig.situation()
     rig.schedule()
     assert [told(sent)[2] for sent in rig.requests()] == ["demote", "demote", "promote", "promote"]
-
-
-BESIDE_AN_EARLIER_RELEASE = mock.patch.object(notices, "REQUESTED_NOTICES", 1_000)
-
-
-@BESIDE_AN_EARLIER_RELEASE
-def test_a_returning_instance_is_notified_of_the_promoted_one() -> None:
-    """n3 counted as lost without fencing, and returns with its instance running. It is unknown which primary that
-    instance follows.
-    """
-    returned = [("start", "n2", 0), ("promote", "n2", 0), ("monitor", "n3", 0), ("monitor", "n3", 0)]
-    ((about, notice),) = came_to_pass(*returned).state.owed_notices.items()
-    assert (about, notice.request.operation, notice.recipients) == (("n2", "s"), "promote", (("n3", "s"),))
-
-
-@BESIDE_AN_EARLIER_RELEASE
-def test_two_promoted_instances_are_notified_of_each_other() -> None:
-    rig = came_to_pass(("promote", "n2", 0), ("start", "n3", 0), ("monitor", "n1", 8), ("monitor", "n1", 8))
-    assert {about: notice.recipients for about, notice in rig.state.owed_notices.items()} == {
-        ("n1", "s"): (("n1", "s"), ("n2", "s"), ("n3", "s")),
-        ("n2", "s"): (("n1", "s"),),
-    }
 
 
 def demoted(**meta: str) -> ControllerRig:

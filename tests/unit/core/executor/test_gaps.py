@@ -435,9 +435,3 @@ def test_a_service_that_keeps_crashing_counts_one_failure_for_each_interval(is_r
     assert [crash_and_recover(node) for _ in range(7)] == [True, False, False, True, False, False, True]
     node.commit(HistoryCleared(request_id="", node=None, resource="r", failures_only=True))
     assert crash_and_recover(node)
-
-
-def test_every_crash_counts_while_a_member_has_an_earlier_release():
-    node = Node()
-    node.executor._monitors._supports_bursts = node.executor._result_log._supports_bursts = lambda: False
-    assert [crash_and_recover(node) for _ in range(2)] == [True, True]

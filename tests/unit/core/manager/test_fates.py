@@ -10,6 +10,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.attributes import AttributeDampener
 from quorate.core.manager.machine import truncate_at_stop_node
+from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.cib import status
@@ -198,11 +199,11 @@ def test_an_exiting_manager_starts_nothing_more() -> None:
     assert truncate_at_stop_node([leave, report]) == [leave, report]
 
 
-@pytest.mark.parametrize("is_older", [False, True])
+@pytest.mark.parametrize("is_assumed", [False, True])
 @pytest.mark.parametrize("code", ["storage-hangs", "storage-failed"])
-def test_a_bad_disk_makes_the_manager_exit_only_beside_an_earlier_release(is_older, code, monkeypatch):
-    """That release would wait for the disk forever, or take the member's memory for its disk."""
-    monkeypatch.setattr(entries, "RULES", entries.PATIENCE - is_older)
+def test_a_bad_disk_makes_the_manager_exit_only_with_an_assumed_promise(is_assumed, code, monkeypatch):
+    """Only the stored record of a later view corrects such a promise."""
+    monkeypatch.setattr(PromiseRecords, "has_assumed_promises", lambda _: is_assumed)
     nodes = Several(3)
     nodes.disk_hangs = {"n3"}
     nodes.views((1, 2, 3))
@@ -213,11 +214,13 @@ def test_a_bad_disk_makes_the_manager_exit_only_beside_an_earlier_release(is_old
         for name in ("n1", "n3"):
             nodes.give(name, ev.TimerFired(name="replication-disk"))
         nodes.run()
-    assert any(isinstance(effect, fx.StopNode) and effect.mode == "exit" for effect in nodes.effects["n3"]) == is_older
-    assert any(isinstance(effect, fx.Report) and effect.code == code for effect in nodes.effects["n3"]) == is_older
-    assert ("n3" in nodes.managers["n1"].situation.online) != is_older
+    assert (
+        any(isinstance(effect, fx.StopNode) and effect.mode == "exit" for effect in nodes.effects["n3"]) == is_assumed
+    )
+    assert any(isinstance(effect, fx.Report) and effect.code == code for effect in nodes.effects["n3"]) == is_assumed
+    assert ("n3" in nodes.managers["n1"].situation.online) != is_assumed
     reports = [effect for effect in nodes.effects["n1"] if isinstance(effect, fx.Report)]
-    assert [report.fields["node"] for report in reports if report.code == "node-degraded"] == ["n3"] * (not is_older)
+    assert [report.fields["node"] for report in reports if report.code == "node-degraded"] == ["n3"] * (not is_assumed)
     assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n1"])
 
 

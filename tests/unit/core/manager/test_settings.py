@@ -12,9 +12,11 @@ from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.steps import removed_nodes_in_ring_refusal
 from quorate.core.quorum import agreement
 from quorate.model.ids import SECOND
+from quorate.model.rule_versions import RULES
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import add_node, remove_node, set_options
+from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import in_words
 from quorate.simulation import idle
 from quorate.simulation.observers import Observer
@@ -317,10 +319,12 @@ def test_a_node_that_has_only_the_first_step_of_a_change_learns_of_its_completio
     assert manager.settings._on_peer_settings(msgspec.structs.replace(last, epoch=last.epoch - 1)) == []
 
 
-def test_a_member_of_a_former_release_must_be_upgraded_before_the_token_adapts() -> None:
+def test_a_new_setting_waits_until_all_members_know_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    key = msgspec.structs.replace(SHARED_KEYS["token_min_ms"], rules=RULES + 1)
+    monkeypatch.setitem(SHARED_KEYS, "token_min_ms", key)
     life = Life("n1", "n2")
     hellos = life.nodes["n1"].manager._cluster.replica._hellos  # type: ignore[union-attr]
-    hellos["n2"] = msgspec.structs.replace(hellos["n2"], rules=0)
+    hellos["n1"] = msgspec.structs.replace(hellos["n1"], rules=RULES + 1)
     reply = life.tell("n1", set_options(life.holds(), {"token_min_ms": "250"}))
     assert reply.rc == 78 and reply.message.startswith("n2 runs a version")
     assert life.tell("n1", set_options(life.holds(), {"token_ms": "3000"})).rc == 0

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import msgspec
 import pytest
 
-from quorate.model import entries
 from tests.messages import has_message
 from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
@@ -58,38 +56,3 @@ def test_a_remote_node_has_a_name_of_its_own() -> None:
     for serial, xml in enumerate((REMOTE.replace(b'"far"', b'"n1"'), GUEST.replace(b'"inside"', b'"n1"')), start=1):
         answer = node.ask(change(serial, resources(xml), section="resources", forced=True))
         assert answer.rc == 78 and has_message(answer.message, "refusals.name-taken", node="n1")
-
-
-def test_a_member_of_a_former_release_must_be_upgraded_before_the_first_remote_node() -> None:
-    node = ManagerRig()
-    node.form()
-    assert node.ask(change(1, resources(REMOTE), section="resources")).rc == 0
-    hellos = node.manager._cluster.replica._hellos  # type: ignore[union-attr]
-    hellos["n2"] = msgspec.structs.replace(hellos["n1"], node="n2", rules=0)
-    answer = node.ask(change(2, resources(GUEST), section="resources", forced=True))
-    assert (
-        answer.rc == 78
-        and has_message(answer.message, "refusals.knows-no-remote", nodes="n2")
-        and has_message(answer.message, "refusals.knows-no-remote")
-    )
-    described = REMOTE.replace(b'id="far"', b'id="far" description="there already"')
-    assert node.ask(change(3, resources(described), section="resources")).rc == 0
-
-
-def test_an_old_member_must_be_upgraded_before_the_first_resource_inside_a_bundle() -> None:
-    node = ManagerRig()
-    node.form()
-    hellos = node.manager._cluster.replica._hellos  # type: ignore[union-attr]
-    hellos["n2"] = msgspec.structs.replace(hellos["n1"], node="n2", rules=entries.BUNDLES - 1)
-    assert node.ask(change(1, resources(PLAIN), section="resources")).rc == 0
-    place = b"""<change operation="create" path="/cib/configuration/resources/bundle[@id='b']" position="1">"""
-    patch = (
-        b'<diff format="2">'
-        + place
-        + b'<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/></change></diff>'
-    )
-    for serial, xml in enumerate((resources(FILLED), patch), start=2):
-        answer = node.ask(change(serial, xml, section="resources", forced=True))
-        assert answer.rc == 78 and answer.message.startswith(
-            "web would run inside a bundle, and n2 runs an older release"
-        )

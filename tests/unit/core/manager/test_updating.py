@@ -6,20 +6,14 @@ from __future__ import annotations
 
 from typing import Any
 
-import msgspec
-
 from quorate.core import effects as fx
-from quorate.core import events as ev
 from quorate.core.alerts.content import RULES_BY_CODE
-from quorate.core.manager.updating import UPDATE_CHECK_TIMER
 from quorate.diagnosis.doctor import format_point_with_command, summarize_health
-from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.model.update import RESULT_ATTRIBUTE, NodeUpdateTurn, OrderResult, PackageSurvey, UpdateStep
+from quorate.model.update import RESULT_ATTRIBUTE, NodeUpdateTurn, OrderResult, PackageSurvey
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.monitor.headlines import top_lines
-from tests.messages import has_message
 
 from .rig import ManagerRig
 
@@ -58,14 +52,6 @@ def begun() -> ManagerRig:
     return node
 
 
-def meet_an_earlier_release(node: ManagerRig) -> None:
-    assert node.manager.replication is not None
-    hellos = node.manager.replication._hellos
-    hellos["n0"] = msgspec.structs.replace(hellos["n1"], node="n0", rules=entries.UPDATES - 1)
-    node.now += 10**10
-    node.give(ev.TimerFired(name=UPDATE_CHECK_TIMER))
-
-
 def test_a_stop_is_shown_first_and_is_an_alert() -> None:
     node = begun()
     tell(node, outcome="failed", problem="the disk is full")
@@ -85,33 +71,3 @@ def test_a_stop_is_shown_first_and_is_an_alert() -> None:
     assert [effect.code for effect in alerts] == ["update-begun", "update-stopped"] and cause in alerts[1].fields[
         "text"
     ]
-
-
-def test_no_update_begins_beside_an_earlier_release() -> None:
-    node = ManagerRig()
-    node.form()
-    meet_an_earlier_release(node)
-    assert has_message(wish(node, "plan").message, "update.too-old", nodes="n0")
-
-
-def test_a_run_waits_beside_an_earlier_release_and_can_be_abandoned() -> None:
-    node = begun()
-    meet_an_earlier_release(node)
-    tell(node, outcome="done")
-    reply = status(node)
-    assert (
-        reply.updates.run.step is UpdateStep.FETCHING
-        and not reply.is_update_committed
-        and has_message(reply.banners[0], "update.awaits-release", nodes="n0")
-    )
-    assert wish(node, "abandon").rc == 0 and b'id="quorate-update"' not in node.manager.state.cib.serialize()
-
-
-def test_an_earlier_release_is_left_with_no_list_of_runs() -> None:
-    """That release would lose the property set at the next replacement of the configuration, and the replicas would
-    differ.
-    """
-    node = begun()
-    assert wish(node, "abandon").rc == 0 and status(node).updates.finished_runs
-    meet_an_earlier_release(node)
-    assert b'id="quorate-update"' not in node.manager.state.cib.serialize()

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from quorate.core.manager import Manager
 from quorate.core.recording.checkpoint import take_checkpoint
-from quorate.model import entries
+from quorate.model.rule_versions import RULES
 
 
 @functools.cache
@@ -85,7 +85,7 @@ def _list_arguments(manager: Manager, now: int) -> dict[str, Sequence[object]]:
         "resource": [primitive.get("id") for primitive in state.cib.root.iter("primitive")],
         "result": [fence.result for fence in state.fences.values() if fence.result is not None],
         "rights": [manager.situation.rights],
-        "rules_version": [entries.RULES],
+        "rules_version": [RULES],
         "set_type": ["instance_attributes"],
         "since": [0, now],
         "state": [state],

@@ -68,14 +68,6 @@ def test_its_public_attribute_stays_private_on_members(node: ManagerRig) -> None
     assert public(node, "cookie") is None and get_any_attribute(node.manager.state.cib, "n1", "cookie") == "2"
 
 
-def test_private_is_not_logged_while_a_member_would_apply_it_to_all_nodes() -> None:
-    for name, is_kept in (("pingd", False), (RESULT_ATTRIBUTE, True)):
-        request = rights.confine_request(
-            "far", attribute(name, "far", private=True), delayed_count=0, has_own_privacy=False
-        )
-        assert isinstance(request, protocol.AttributeSet) and request.private == is_kept
-
-
 def test_a_name_that_it_has_hidden_before_the_upgrade_is_public_when_it_is_set_again(node: ManagerRig) -> None:
     apply_as_earlier_release(node, "far", "pingd", private=True)
     apply_as_earlier_release(node, "n1", "pingd", private=False)

@@ -6,7 +6,6 @@ import pytest
 
 from quorate.core.replication.apply import ApplyContext, apply_entry
 from quorate.core.replication.state import ReplicatedState
-from quorate.model import entries
 from quorate.model.cib import Cib, status
 from tests.build import primitive
 from tests.entries import make_result
@@ -20,22 +19,21 @@ def ignore_if(condition: str) -> str:
 
 
 @pytest.mark.parametrize(
-    ("operations", "defaults", "count", "former_count"),
+    ("operations", "defaults", "count"),
     [
-        ('<operations id-ref="shared"/>', "", None, "INFINITY"),
-        ("", ignore_if('op_expression name="start"'), None, None),
-        ("", ignore_if('op_expression name="monitor"'), "INFINITY", None),
-        ("", ignore_if('rsc_expression type="Other"'), "INFINITY", None),
-        ("", ignore_if('date_expression operation="lt" end="2001-01-01"'), "INFINITY", None),
-        ("", ignore_if('date_expression operation="gt" start="2001-01-01"'), None, None),
+        ('<operations id-ref="shared"/>', "", None),
+        ("", ignore_if('op_expression name="start"'), None),
+        ("", ignore_if('op_expression name="monitor"'), "INFINITY"),
+        ("", ignore_if('rsc_expression type="Other"'), "INFINITY"),
+        ("", ignore_if('date_expression operation="lt" end="2001-01-01"'), "INFINITY"),
+        ("", ignore_if('date_expression operation="gt" start="2001-01-01"'), None),
     ],
 )
-def test_rules_and_references_count_once_all_members_read_them(operations, defaults, count, former_count) -> None:
+def test_rules_and_references_count(operations, defaults, count) -> None:
     resources = primitive("web", operations) + primitive("other", SHARED)
     text = f"""<cib epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config/><nodes/>
     <resources>{resources}</resources><constraints/><op_defaults>{defaults}</op_defaults></configuration><status/></cib>"""
     failure = make_result(key="1:1:0:u", resource="web", operation="start", rc=1, changed_at=1_700_000_000)
-    for version, expected in ((entries.RULES, count), (entries.RESOLVED_ON_FAIL - 1, former_count)):
-        state = ReplicatedState(cib=Cib.parse(text.encode()))
-        apply_entry(state, failure, ApplyContext(feature_set="3.16.1", can_commit_configuration=True, version=version))
-        assert status.get_attribute(state.cib, "n1", "fail-count-web#start_0") == expected
+    state = ReplicatedState(cib=Cib.parse(text.encode()))
+    apply_entry(state, failure, ApplyContext(feature_set="3.16.1", can_commit_configuration=True))
+    assert status.get_attribute(state.cib, "n1", "fail-count-web#start_0") == count

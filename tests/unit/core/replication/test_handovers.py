@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.replication.state import ReplicatedState
-from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.handovers import (
     RELOAD_ATTRIBUTE,
@@ -77,12 +76,8 @@ def test_a_service_in_an_uncertain_state_is_probed(operations: list[tuple[str, i
     assert active_on(state.cib, "n2") == {}
 
 
-@pytest.mark.parametrize("rules", [entries.HANDOVERS, entries.REMOTE_NODES])
 @pytest.mark.parametrize("is_reloaded", [True, False])
-def test_only_a_planned_reload_keeps_the_history_and_only_if_all_members_do(
-    monkeypatch: pytest.MonkeyPatch, rules: int, is_reloaded: bool
-) -> None:
-    monkeypatch.setattr(entries, "RULES", rules)
+def test_only_a_planned_reload_keeps_the_history(is_reloaded: bool) -> None:
     bus = Bus(3)
     bus.views(bus.names)
     bus.submit("n1", change(1, section="resources", xml=IP))
@@ -95,10 +90,9 @@ def test_only_a_planned_reload_keeps_the_history_and_only_if_all_members_do(
     bus.boot("n2", 2, incarnation=2, boot_id="boot-n2-1").replica.active_resources = lambda: ("ip",)
     bus.views(["n1", "n3"])
     bus.views(bus.names)
-    is_kept = is_reloaded and rules >= entries.HANDOVERS
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "n2", "ip")
-        assert (history is not None and may_be_running(history)) is is_kept, member.name
+        assert (history is not None and may_be_running(history)) is is_reloaded, member.name
     assert len({member.replica.state.digest() for member in bus.members.values()}) == 1
 
 
@@ -129,19 +123,17 @@ def test_what_the_node_did_while_it_was_isolated_is_probed(known: str, active: t
 
 
 @pytest.mark.parametrize(
-    ("rules", "results", "is_kept"),
+    ("results", "is_kept"),
     [
-        (entries.PAST_FAILURES, (0, 7, 0), False),
-        (entries.PAST_FAILURES, (7, 0), False),
-        (entries.PAST_FAILURES, (0, 190), False),
-        (entries.PAST_FAILURES, (0, 7, "start", 0), True),
-        (entries.PAST_FAILURES - 1, (0, 7, 0), True),
+        ((0, 7, 0), False),
+        ((7, 0), False),
+        ((0, 190), False),
+        ((0, 7, "start", 0), True),
     ],
 )
 def test_a_failure_that_is_over_neither_restarts_the_service_nor_replaces_its_monitor(
-    monkeypatch: pytest.MonkeyPatch, rules: int, results: tuple[int | str, ...], is_kept: bool
+    results: tuple[int | str, ...], is_kept: bool
 ) -> None:
-    monkeypatch.setattr(entries, "RULES", rules)
     bus = Bus(3)
     bus.views(bus.names)
     bus.submit("n1", change(1, section="resources", xml=IP))
@@ -186,5 +178,3 @@ def test_a_service_that_arrived_by_live_migration_keeps_running() -> None:
     done(state, "monitor", interval_ms=10_000)
     hand_over_history(state.cib, "n2", {"ip"})
     assert active_on(state.cib, "n2") == {"ip": False}
-    hand_over_history(state.cib, "n2", {"ip"}, trust_migrations=False)
-    assert active_on(state.cib, "n2") == {}, "as members of an earlier release do"

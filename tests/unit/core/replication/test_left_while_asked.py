@@ -31,11 +31,3 @@ def test_it_is_started_nowhere_else(asked: bool, fencing: bool) -> None:
         cluster.state.cib, "n1"
     ) == ("svc",)
     assert cluster.where() == ["n1"] and cluster.actions() == set()
-
-
-def test_an_older_member_would_not_know() -> None:
-    cluster = Cluster()
-    cluster.did("start", "n1")
-    apply_entry(cluster.state, entries.HistoryCleared(request_id="", node="n1", resource="svc"), RULES)
-    mark_stopped(cluster.state, "n1", Presence.LEFT, entries.REFUTED_FENCINGS)
-    assert cluster.state.presence("n1") is Presence.LEFT

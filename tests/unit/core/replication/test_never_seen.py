@@ -7,8 +7,8 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import ApplyContext, apply_entry, drop_pending_actions, mark_stopped
-from quorate.core.replication.unseen import resume_marks, set_followed_since_boot, suspend_marks
+from quorate.core.replication.apply import apply_entry, drop_pending_actions, mark_stopped
+from quorate.core.replication.unseen import resume_marks, set_followed_since_boot
 from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.cib import status
@@ -71,10 +71,9 @@ def test_an_agent_that_says_that_it_runs_there_is_believed() -> None:
     assert {("svc_stop_0", "n1"), ("svc_stop_0", "n2")} <= cluster.actions()
 
 
-@pytest.mark.parametrize("known", ["ran there", "not followed", "an older member"])
+@pytest.mark.parametrize("known", ["ran there", "not followed"])
 def test_what_may_have_run_there_is_a_second_instance(known: str) -> None:
-    older = ApplyContext(feature_set="3.16.1", can_commit_configuration=True, version=entries.REFUTED_FENCINGS)
-    cluster = Cluster(rules=older if known == "an older member" else RULES)
+    cluster = Cluster()
     if known == "ran there":
         cluster.did("start", "n1")
         apply_entry(cluster.state, entries.HistoryCleared(request_id="", node="n1", resource="svc"), RULES)
@@ -85,10 +84,13 @@ def test_what_may_have_run_there_is_a_second_instance(known: str) -> None:
     assert cluster.where() == ["n1", "n2"]
 
 
-def test_a_member_of_an_earlier_release_changes_nothing_for_the_running_service() -> None:
-    """That member does not know the marks. The others stop using them in the log, and request nothing that it would
-    misunderstand.
-    """
+def suspend_marks(cib) -> None:
+    """Rename the marks as 0.5.0 does beside a member that does not know them."""
+    for record in cib.status.iterfind(".//lrm_rsc_op[@never-seen]"):
+        record.set("never-seen-before", record.attrib.pop("never-seen"))
+
+
+def test_marks_that_a_mixed_cluster_has_suspended_change_nothing_for_the_running_service() -> None:
     cluster = Cluster()
     cluster.serves("n2")
     cluster.fails("monitor")

@@ -1,6 +1,5 @@
 """A service that ran before a refresh counts as running until a result shows its state and stays in its history."""
 
-import msgspec
 import pytest
 
 from quorate.core.replication.apply import apply_entry
@@ -77,11 +76,3 @@ def test_a_refused_action_does_not_erase_the_start(operation):
     done(state, "start")
     done(state, operation, rc=5)
     assert not moves_unfenced_after_failed_stop(state)
-
-
-def test_nothing_is_marked_beside_a_member_of_an_earlier_release():
-    state = cluster()
-    done(state, "start")
-    result = entries.ActionResult(rc=5, status=0, call_id=5, reason="", **(PROBE | {"operation": "promote"}))
-    apply_entry(state, result, msgspec.structs.replace(RULES, version=entries.WATCHDOGS - 1))
-    assert b"still-sought" not in state.cib.serialize()

@@ -44,7 +44,7 @@ class Log:
             record.id, record.presence = id, Presence.ONLINE
         self.number = 0
 
-    def result(self, resource: str, operation: str, node: str, rules: int = entries.RULES, **more: object) -> None:
+    def result(self, resource: str, operation: str, node: str, **more: object) -> None:
         self.number += 1
         agent = {"provider": "pacemaker", "agent": "remote"} if resource == "far" else {"provider": "p", "agent": "d"}
         values = {
@@ -61,7 +61,7 @@ class Log:
             "reason": "",
             **agent,
         }
-        apply_entry(self.state, ActionResult(**(values | more)), msgspec.structs.replace(RULES, version=rules))  # type: ignore[arg-type]
+        apply_entry(self.state, ActionResult(**(values | more)), RULES)  # type: ignore[arg-type]
 
     def known(self) -> tuple[tuple[str, ...], bool]:
         """Return the resources that may be running on the remote node, and whether the state of `web` is certain."""
@@ -94,14 +94,13 @@ def test_after_a_live_move_nothing_has_to_be_probed() -> None:
     assert log.known() == (("web",), True) and log.attribute() == "red"
 
 
-@pytest.mark.parametrize("rules", [entries.RULES, entries.OUTDATED_PROBES - 1])
-def test_nothing_is_left_of_a_remote_node_that_rebooted_during_a_live_move(rules: int) -> None:
+def test_nothing_is_left_of_a_remote_node_that_rebooted_during_a_live_move() -> None:
     """What the connection finds on arrival is not treated as an outdated probe."""
     log = served()
-    log.result("far", "monitor", "n2", rules=rules, rc=7)
-    log.result("far", "migrate_to", "n1", rules=rules, migrate_source="n1", migrate_target="n2")
-    log.result("far", "monitor", "n2", rules=rules, output="boot-2")
-    log.result("far", "migrate_from", "n2", rules=rules, migrate_source="n1", migrate_target="n2")
+    log.result("far", "monitor", "n2", rc=7)
+    log.result("far", "migrate_to", "n1", migrate_source="n1", migrate_target="n2")
+    log.result("far", "monitor", "n2", output="boot-2")
+    log.result("far", "migrate_from", "n2", migrate_source="n1", migrate_target="n2")
     assert log.known() == ((), False) and log.attribute() is None
     assert "far" in possibly_active_resources(log.state.cib, "n2")
 
@@ -168,15 +167,14 @@ def test_actions_that_its_lost_host_had_begun_there_are_probed() -> None:
 
 
 @pytest.mark.parametrize(
-    "moved, kind, rules, stands",
+    "moved, kind, stands",
     [
-        (True, "remote", entries.RULES, True),
-        (False, "remote", entries.RULES, True),  # it is polled, and connected when it answers
-        (False, "remote", entries.RETURNS_ALIVE, False),
-        (False, "guest", entries.RULES, False),
+        (True, "remote", True),
+        (False, "remote", True),  # it is polled, and connected when it answers
+        (False, "guest", False),
     ],
 )
-def test_a_stopped_connection_ends_the_drain_request(moved: bool, kind: str, rules: int, stands: bool) -> None:
+def test_a_stopped_connection_ends_the_drain_request(moved: bool, kind: str, stands: bool) -> None:
     log = served()
     if kind == "guest":
         (resources,) = log.state.cib.configuration.iterfind("resources")
@@ -184,22 +182,15 @@ def test_a_stopped_connection_ends_the_drain_request(moved: bool, kind: str, rul
     if moved:
         log.result("far", "migrate_from", "n2", output="boot-1")
     apply_entry(log.state, AttributeUpdate(request_id="", node="far", name="shutdown", value="5"), RULES)
-    log.result("far", "stop", "n1", rules=rules)
+    log.result("far", "stop", "n1")
     assert (log.attribute("shutdown") == "5") is stands
     log.result("far", "start", "n1", output="boot-1")
     assert log.attribute("shutdown") is None
 
 
-@pytest.mark.parametrize(
-    "rules, lapsed", [(entries.RETURNS_ALIVE, True), (entries.TRUE_HISTORIES, False), (entries.HANDOVERS, False)]
-)
-def test_what_its_host_did_in_another_partition_is_probed(
-    monkeypatch: pytest.MonkeyPatch, rules: int, lapsed: bool
-) -> None:
-    """`lapsed` says that the others considered the host off. Members of an older release would not probe, and the logs
-    of all members must stay identical.
-    """
-    monkeypatch.setattr(entries, "RULES", rules)
+@pytest.mark.parametrize("lapsed", [True, False])
+def test_what_its_host_did_in_another_partition_is_probed(lapsed: bool) -> None:
+    """`lapsed` says that the others considered the host off."""
     bus = Bus(3)
     bus.views(bus.names)
     for number, xml in enumerate(PRIMITIVES, 1):
@@ -223,7 +214,7 @@ def test_what_its_host_did_in_another_partition_is_probed(
     bus.views(bus.names)
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "far", "web")
-        assert history is not None and is_awaiting_probe(history) is (rules >= entries.TRUE_HISTORIES), member.name
+        assert history is not None and is_awaiting_probe(history), member.name
         assert lapsed or connection_host(member.replica.state.cib, "far") == "n1"
     assert len({member.replica.state.digest() for member in bus.members.values()}) == 1
 
@@ -232,24 +223,23 @@ RIVAL_GRANT = entries.ArbiterGrant(arbiter="lock", key=1, verdict="granted", may
 
 
 @pytest.mark.parametrize(
-    ("is_promotable", "operation", "rules", "stays_known"),
+    ("is_promotable", "operation", "stays_known"),
     [
-        (False, "start", entries.PATIENCE, True),
-        (False, "stop", entries.PATIENCE, False),
-        (False, "stop", entries.WATCHDOGS, True),
-        (True, "start", entries.PATIENCE, False),
-        (True, "promote", entries.PATIENCE, True),
+        (False, "start", True),
+        (False, "stop", False),
+        (True, "start", False),
+        (True, "promote", True),
     ],
 )
 def test_after_a_rival_partition_only_the_highest_role_stays_known(
-    is_promotable: bool, operation: str, rules: int, stays_known: bool
+    is_promotable: bool, operation: str, stays_known: bool
 ) -> None:
     log = Log()
     if is_promotable:
         log.state.cib = Cib.parse(CIB.replace(PRIMITIVES[1], b'<master id="ms">%s</master>' % PRIMITIVES[1]))
     log.result("far", "start", "n1", output="boot-1")
     log.result("web", operation, "far")
-    apply_entry(log.state, RIVAL_GRANT, msgspec.structs.replace(RULES, version=rules))
+    apply_entry(log.state, RIVAL_GRANT, RULES)
     assert log.known()[1] == stays_known
 
 
@@ -264,9 +254,8 @@ def test_after_a_rival_partition_an_offline_node_is_tried_again() -> None:
     assert not list(offline_remotes(log.state.cib))
 
 
-@pytest.mark.parametrize("rules, active", [(entries.RULES, ()), (entries.LATE_REMOTE_RESULTS - 1, ("web",))])
-def test_a_stop_that_is_given_up_after_the_fencing_leaves_nothing_on_the_node(rules, active) -> None:
+def test_a_stop_that_is_given_up_after_the_fencing_leaves_nothing_on_the_node() -> None:
     log = served()
     mark_stopped(log.state, "far", Presence.DOWN)
-    log.result("web", "stop", "far", rules=rules, executor="n1", rc=1, status=2)
-    assert log.known()[0] == active
+    log.result("web", "stop", "far", executor="n1", rc=1, status=2)
+    assert log.known()[0] == ()

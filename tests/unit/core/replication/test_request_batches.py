@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
@@ -61,14 +59,6 @@ def test_later_requests_wait_for_the_commit_of_the_earlier_ones_and_leave_togeth
 
 def test_a_small_view_sends_each_request_at_once() -> None:
     bus = TimedBus(4)
-    bus.request(1)
-    bus.request(2)
-    assert bus.list_sent() == ["1", "2"]
-
-
-def test_a_view_with_an_earlier_release_sends_each_request_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(entries, "RULES", entries.REQUEST_BATCHES - 1)
-    bus = TimedBus(8)
     bus.request(1)
     bus.request(2)
     assert bus.list_sent() == ["1", "2"]

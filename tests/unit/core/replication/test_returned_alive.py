@@ -6,7 +6,6 @@ import pytest
 
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import mark_stopped
-from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.status_marks import is_awaiting_probe
 
@@ -14,11 +13,8 @@ from .bus import Bus, change
 from .holdings_helpers import done
 
 
-@pytest.mark.parametrize("rules", [entries.RETURNS_ALIVE, entries.TRUE_HISTORIES])
 @pytest.mark.parametrize("counted_as", [Presence.PRESUMED_OFF, Presence.LOST])
-def test_its_services_are_probed(monkeypatch: pytest.MonkeyPatch, rules: int, counted_as: Presence) -> None:
-    """Members of an older release would not probe, and the logs of all members must stay identical."""
-    monkeypatch.setattr(entries, "RULES", rules)
+def test_its_services_are_probed(counted_as: Presence) -> None:
     bus = Bus(3)
     bus.views(bus.names)
     bus.submit("n1", change(1, section="resources", xml=b'<primitive id="web" class="ocf" provider="p" type="d"/>'))
@@ -33,7 +29,5 @@ def test_its_services_are_probed(monkeypatch: pytest.MonkeyPatch, rules: int, co
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "n3", "web")
         assert history is not None, member.name
-        assert is_awaiting_probe(history) is (rules >= entries.RETURNS_ALIVE and counted_as is Presence.PRESUMED_OFF), (
-            member.name
-        )
+        assert is_awaiting_probe(history) is (counted_as is Presence.PRESUMED_OFF), member.name
     assert len({member.replica.state.digest() for member in bus.members.values()}) == 1

@@ -48,14 +48,6 @@ def test_a_place_for_logs_that_the_user_names_is_the_only_one(options: dict[str,
     assert container(live_cib(DEVICE + box(more=storage), options=options))["run_opts"].count(":/var/log") == 1
 
 
-def test_beside_an_older_member_the_containers_stay_as_it_starts_them_and_nothing_runs_inside() -> None:
-    root = live_cib(DEVICE + box(), options=OURS)
-    assert any(key == "b-0_start_0" for key, _ in actions(root))
-    root.set(bundles.OLD_MEMBERS_ATTRIBUTE, "n2")
-    assert container(root)["run_cmd"] == "/usr/sbin/pacemaker-remoted"
-    assert not any(key.startswith(("web", "b-0_")) for key, _ in actions(root))
-
-
 @pytest.mark.parametrize(
     "runtime", ["", 'replicas="3"', 'promoted-max="2"', 'masters="2" replicas="0"', 'replicas="999"']
 )

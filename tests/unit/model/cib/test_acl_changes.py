@@ -122,16 +122,15 @@ def test_a_grant_with_an_attribute_covers_no_other_attribute_and_no_denied_eleme
     assert tried(cib, "modify", '<nvpair id="web-t" value="Stopped"/>', "resources") == 0
 
 
-@pytest.mark.parametrize(("version", "rc"), [(20, 0), (21, ExitCode.INSUFFICIENT_PRIV)])
-def test_a_logged_change_gets_the_verdict_of_the_oldest_member(version: int, rc: int) -> None:
+def test_a_logged_change_is_checked_again_when_it_is_applied() -> None:
     cib = document('write xpath="//resources"', 'deny object-type="nvpair" attribute="value"')
     xml = b'<nvpair id="web-p" name="fake"/>'
     change = entries.Change(
         request_id="q", origin="n1", client="cibadmin", user="eve", kind="modify", section="resources", xml=xml
     )
     assert prepare_for_log(cib, change).rc == ExitCode.INSUFFICIENT_PRIV
-    context = ApplyContext(feature_set="3.20.1", can_commit_configuration=True, version=version)
-    assert apply_entry(ReplicatedState(cib=cib), change, context).rc == rc
+    context = ApplyContext(feature_set="3.20.1", can_commit_configuration=True)
+    assert apply_entry(ReplicatedState(cib=cib), change, context).rc == ExitCode.INSUFFICIENT_PRIV
 
 
 def test_a_denied_attribute_is_not_written_by_recreating_its_element() -> None:

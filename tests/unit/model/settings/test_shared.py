@@ -8,7 +8,6 @@ import msgspec
 import pytest
 
 from quorate.core.quorum.file_comparison import voting_settings
-from quorate.model import entries
 from quorate.model.secrets import names_a_secret
 from quorate.model.settings import SETTINGS_KEYS, Settings, effect
 from quorate.model.settings.agreed import AgreedSettings, describe_differences
@@ -51,20 +50,6 @@ def other_value(name: str) -> str:
 def test_the_declared_keys_are_the_last_fields(kind: type[msgspec.Struct]) -> None:
     """Messages and the stored text have the fields in this order."""
     assert kind.__struct_fields__[-len(SHARED_KEYS) :] == tuple(SHARED_KEYS)
-
-
-def test_each_key_has_a_unique_rules_number() -> None:
-    """If a setting had the number of a released rule, a member would seem to know a setting that it does not."""
-    of_log = {
-        value
-        for name, value in vars(entries).items()
-        if name.isupper() and name != "RULES" and value in range(entries.RULES + 1)
-    }
-    numbers = [key.rules for key in SHARED_KEYS.values()]
-    assert numbers[0] == entries.REMOTE_NODES, "token_min_ms came with these"
-    later = numbers[1:]
-    assert len(set(later) - of_log) == len(later), f"give the new setting or rule the number {entries.RULES + 1}"
-    assert of_log | set(later) == set(range(1, entries.RULES + 1)), "leave out no number"
 
 
 @pytest.mark.parametrize("name", SETTABLE_KEY_NAMES)

@@ -18,7 +18,7 @@ from tests.entries import make_result
 LATE = say("reasons.with-why", what=say("reasons.agent-late", time="20s"), why="waits for \x1b the disk")
 
 
-def recorded(later: int, said: entries.Sentence | None = LATE):
+def recorded(said: entries.Sentence | None = LATE):
     state = ReplicatedState(cib=Cib.empty())
     result = make_result(
         resource="db",
@@ -30,12 +30,12 @@ def recorded(later: int, said: entries.Sentence | None = LATE):
         reason=in_words(said) if said else "no disk",
         localized_reason=entries.localized_field(said or ""),
     )
-    apply_entry(state, result, ApplyContext(feature_set="3.19.0", can_commit_configuration=True, version=later))
+    apply_entry(state, result, ApplyContext(feature_set="3.19.0", can_commit_configuration=True))
     return [record for record in state.cib.status.iter("lrm_rsc_op") if record.get("rc-code") == "1"]
 
 
 def test_the_code_is_stored_beside_the_text() -> None:
-    records = recorded(entries.LOCALIZED_REASONS)
+    records = recorded()
     assert records and all(exit_reason(record) == LATE for record in records)
     assert all(
         record.get("exit-reason", "").startswith("Resource agent did not complete within 20s: waits for")
@@ -44,19 +44,13 @@ def test_the_code_is_stored_beside_the_text() -> None:
 
 
 def test_an_agents_own_reason_is_kept_as_text() -> None:
-    (first, *_) = recorded(entries.LOCALIZED_REASONS, None)
+    (first, *_) = recorded(None)
     assert first.get(LOCALIZED_REASON_ATTRIBUTE) is None and exit_reason(first) == "no disk"
-
-
-def test_members_of_earlier_releases_have_the_text_only() -> None:
-    assert [record.get(LOCALIZED_REASON_ATTRIBUTE) for record in recorded(entries.LOCALIZED_REASONS - 1)] == [
-        None
-    ] * len(recorded(entries.LOCALIZED_REASONS))
 
 
 @pytest.mark.parametrize("damaged", ["", "{", "[]", '{"code": 1}', "[" * 5_000])
 def test_an_unreadable_code_falls_back_to_the_text(damaged: str) -> None:
-    (record, *_) = recorded(entries.LOCALIZED_REASONS)
+    (record, *_) = recorded()
     record.set(LOCALIZED_REASON_ATTRIBUTE, damaged)
     assert exit_reason(record) == record.get("exit-reason")
 
@@ -72,7 +66,7 @@ def test_an_unreadable_code_falls_back_to_the_text(damaged: str) -> None:
 )
 def test_a_code_unknown_to_this_release_falls_back_to_the_text(unknown: str) -> None:
     """A manager must not crash on such a code while it explains why it fences a node."""
-    (record, *_) = recorded(entries.LOCALIZED_REASONS)
+    (record, *_) = recorded()
     record.set(LOCALIZED_REASON_ATTRIBUTE, unknown)
     assert exit_reason(record) == record.get("exit-reason")
 

@@ -92,7 +92,6 @@ def accepts_agent_attributes(cluster: ClusterView) -> bool:
     return (
         is_survivor(cluster)
         and not electorate.has_majority(tuple(name for name in electorate.names if name not in cluster.log.hellos))
-        and not cluster.log.members_older_than(entries.SURVIVOR_ATTRIBUTES)
         and not _has_synchronous_replicas(cluster.state.cib)
     )
 

@@ -24,7 +24,6 @@ from lxml import etree
 from quorate.core.promises.choice import limit_of, no_promise_reason, times_for
 from quorate.model.cib import CibError, effective_option_name, parse_fragment
 from quorate.model.dates.time import parse_interval_ms
-from quorate.model.entries import PROMISES
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
@@ -110,9 +109,7 @@ def promise_banners(cluster: ClusterView) -> Iterator[Sentence]:
         possibly_older_nodes = tuple(
             name for name in cluster.electorate.votes if name not in records or records[name].is_older_release
         )
-        if older_members := cluster.log.members_older_than(PROMISES):
-            yield say("promise.older-release", nodes=older_members)
-        elif possibly_older_nodes and any(entry.is_assumed for entry in promises):
+        if possibly_older_nodes and any(entry.is_assumed for entry in promises):
             yield say("promise.not-met", nodes=possibly_older_nodes)  # the version of these nodes is not known
 
 

@@ -39,7 +39,6 @@ from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
 from quorate.model.alerts import QUORATE_KINDS
 from quorate.model.dates.time import INTERVAL_MS_MAX
-from quorate.model.entries import MEMBERS_PRIVACY
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.reply_codes import (
@@ -187,12 +186,7 @@ class ClientRequestHandler(ManagerPart):
         """
         if not remote:
             return request
-        replica = self._cluster.replica
-        # since protocol version `MEMBERS_PRIVACY`, a remote node can mark an attribute private only for itself
-        all_support_privacy = replica is not None and not replica.members_older_than(MEMBERS_PRIVACY)
-        return rights.confine_request(
-            remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=all_support_privacy
-        )
+        return rights.confine_request(remote, request, delayed_count=self._attributes.delayed_count(remote))
 
     def _on_request(self, event: ev.Asked, now: int) -> list[ManagerOutput]:
         """Validate and authorize a request, then execute it, unless it is held because its target shows signs of life."""

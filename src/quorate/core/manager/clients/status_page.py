@@ -30,9 +30,8 @@ from quorate.model.cib import status
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.recovery import has_event_option, is_monitored_on_event
-from quorate.model.cib.remotes import min_rules_version_for_remotes
-from quorate.model.entries import DRILLS, HANDOVERS, RULES
 from quorate.model.messages import protocol
+from quorate.model.rule_versions import RULES
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Link, SerialLink
 from quorate.model.state import failover_verdict, full_file_systems, left_running, link_faults, optional_parts, usage
@@ -188,7 +187,7 @@ class StatusReplyBuilder:
         may_both_fence = cluster.electorate.allows_dual_quorum or options.effective_no_quorum_policy == "ignore"
         if len(nodes) != 2 or not may_both_fence or not options.stonith_enabled:
             return None
-        return predict_race(cluster.state, nodes, options, fencer.token_ms, fencer.load_tracker)
+        return predict_race(cluster.state, nodes, options, fencer.token_ms)
 
     def _rights(self) -> tuple[str, ...]:
         """Return the names of the permissions that this partition has."""
@@ -206,17 +205,8 @@ class StatusReplyBuilder:
         cluster, situation = self._cluster, self._cluster.situation
         members = situation.view.members if situation.view is not None else ()
         view_node_ids = situation.view.nodes if situation.view is not None else ()
-        # `DRILLS` and `HANDOVERS` are the protocol versions that introduced `quorate drill` and `quorate reload`.
-        nodes_without_drills = cluster.replica.members_older_than(DRILLS) if cluster.replica is not None else ()
         nodes, relative_releases = [], self._relative_releases()
-        required_rules_version = min_rules_version_for_remotes(cluster.state.cib)
-        nodes_without_remotes = (
-            # `outdated_hellos` has the nodes that are kept out because their release is too old
-            (*cluster.replica.members_older_than(required_rules_version), *cluster.replica.outdated_hellos)
-            if cluster.replica is not None
-            else ()
-        )
-        nodes_without_handovers = cluster.replica.members_older_than(HANDOVERS) if cluster.replica is not None else ()
+        outdated_nodes = cluster.replica.outdated_hellos if cluster.replica is not None else ()
         for name, node_id, votes in cluster.configuration.nodes:
             record = cluster.state.record(name)
             lost_at = (
@@ -234,9 +224,9 @@ class StatusReplyBuilder:
                     votes=votes,
                     presence=record.presence.value,
                     lost_at=0 if lost_at is None else self._wall_times.wall_time_of(lost_at, now, cluster.wall_time),
-                    supports_remotes=name not in nodes_without_remotes,
-                    supports_handovers=name not in nodes_without_handovers,
-                    supports_drills=name in situation.online and name not in nodes_without_drills,
+                    supports_remotes=name not in outdated_nodes,
+                    supports_handovers=True,
+                    supports_drills=name in situation.online,
                     relative_release=relative_releases.get(name, ""),
                 )
             )

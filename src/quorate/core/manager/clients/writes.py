@@ -26,10 +26,8 @@ from quorate.core.replication.apply import next_attribute_value
 from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.model import entries
 from quorate.model.agents.error_output import shorten
-from quorate.model.cib import Cib, CibError, bundles, parse_fragment, status, unsupported
-from quorate.model.cib.document import Element
+from quorate.model.cib import CibError, bundles, parse_fragment, status, unsupported
 from quorate.model.cib.remotes import GUEST, remote_names, remote_nodes_in
-from quorate.model.entries import BUNDLES, REMOTE_NODES
 from quorate.model.messages import protocol
 from quorate.model.messages.reply_codes import (
     RC_CONFIGURATION,
@@ -63,7 +61,6 @@ from .whole_documents import without_saved_status
 
 
 _REMOTE_NODE_KEYWORDS = (b"remote", b"bundle")  # a change that contains none of these adds no remote or guest node
-_IN_BUNDLE = lazy_pattern(r"/bundle(?:\[[^/]*\])?$")
 
 
 def new_remote_node_refusal(cluster: ClusterView, xml: bytes | None) -> LocalizedText:
@@ -83,30 +80,7 @@ def new_remote_node_refusal(cluster: ClusterView, xml: bytes | None) -> Localize
     members = {name for name, _, _ in cluster.configuration.nodes}
     if duplicate := next((name for name in new_nodes if name in members), ""):
         return say("refusals.name-taken", node=duplicate)
-    older_members = cluster.replica.members_older_than(BUNDLES) if cluster.replica is not None else ()
-    if older_members and (primitive := _new_bundled_primitive(cluster.state.cib, root)):
-        return say("refusals.knows-no-bundles", resource=primitive, nodes=older_members)
-    older_members = (
-        cluster.replica.members_older_than(REMOTE_NODES) if new_nodes and cluster.replica is not None else ()
-    )
-    if not older_members:
-        return ""
-    return say("refusals.knows-no-remote", node=new_nodes[0], nodes=tuple(older_members))
-
-
-def _new_bundled_primitive(cib: Cib, root: Element) -> str:
-    """Return the id of a primitive that the change adds to a bundle, or "".
-
-    The primitive either comes with the bundle, or a patch set creates it there.
-    """
-    bundle_changes = (change for change in root.iter("change") if _IN_BUNDLE.search(change.get("path", "")))
-    existing_ids = {primitive.get("id") for primitive in cib.configuration.iterfind("resources/bundle/primitive")}
-    incoming_ids = (
-        primitive.get("id", "")
-        for parent in (*bundles.with_primitive(root), *bundle_changes)
-        for primitive in parent.iterchildren("primitive")
-    )
-    return next((id for id in incoming_ids if id not in existing_ids), "")
+    return ""
 
 
 COMMAND_CHARACTERS_MAX = 1_000  # how many characters of a client's command line the history keeps

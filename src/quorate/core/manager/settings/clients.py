@@ -235,8 +235,6 @@ class SettingsRequests:
         """Return why the nodes have not agreed on any settings yet."""
         replica, digest = self._cluster.replica, self._cluster.configuration.settings_digest
         hellos = dict(sorted(replica.hellos.items())) if replica is not None else {}
-        if older_members := [name for name, hello in hellos.items() if hello.settings_epoch < 0]:
-            return say("refusals.old-release", nodes=tuple(older_members))
         if differing_members := [name for name, hello in hellos.items() if hello.settings_digest != digest]:
             return say("refusals.files-differ", nodes=tuple(differing_members))
         return say("refusals.settings-none")

@@ -32,7 +32,6 @@ from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.core.replication.interface import ReplicaView
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.engine import group
-from quorate.model.entries import PROMISES
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import AgreedSettings
@@ -178,14 +177,14 @@ class SettingsSteps:
         """Return the settings of the files as the first agreed settings, once all members of the view have the same
         file.
 
-        Return None while a member runs an earlier release that cannot keep agreed settings.
+        Return None until all members are online with the same settings in their files.
         """
         cluster, file = self._cluster, self._cluster.configuration.file_settings
         view, digest = cluster.situation.view, cluster.configuration.settings_digest
         assert file is not None
         if view is None or len(cluster.situation.online) < len(view.members):
             return None
-        if any(hello.settings_epoch < 0 or hello.settings_digest != digest for hello in replica.hellos.values()):
+        if any(hello.settings_digest != digest for hello in replica.hellos.values()):
             return None
         seed = f"{cluster.configuration.cluster} {cluster.boot_id} {cluster.situation.incarnation}"
         identity = hashlib.sha256(seed.encode()).hexdigest()[:32]
@@ -224,13 +223,11 @@ class SettingsSteps:
 
         The DC waits for this before it finishes the change, and that wait has no timeout.
 
-        There is no wait if the former settings give no votes to arbiters. Nor is there one while a member runs a
-        release older than `PROMISES` (the version of the log's rules that introduced self-fencing promises). Such a
-        member can neither open a lineage nor report that an arbiter has recorded one.
+        There is no wait if the former settings give no votes to arbiters.
         """
         cluster = self._cluster
         former = cluster.electorate.former
-        if former is None or not former.arbiter_votes or cluster.log.members_older_than(PROMISES):
+        if former is None or not former.arbiter_votes:
             return True
         return self._promise_records.is_known_to_majority(cluster.situation.online, now)
 

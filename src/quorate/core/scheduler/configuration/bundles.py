@@ -163,13 +163,12 @@ def read_bundle(reader: Reader, cluster: ClusterSettings, xml: Element, node_cou
     if primitive is not None and network.keys().isdisjoint(("ip-range-start", "control-port")):
         reader.warn("bundle-network", say("warnings.bundle-network", bundle=name), name, "error")
         return None
-    supports_daemon = cluster.policy.bundle_daemon and bundles.OLD_MEMBERS_ATTRIBUTE not in cluster.cib.attrib
     info = BundleInfo(
         agent=str(runtime_xml.tag),
         image=runtime["image"],
         replicas_per_host=max(1, parse_score(runtime.get("replicas-per-host")) or 1),
         promoted_max=max(0, parse_score(runtime.get("promoted-max") or runtime.get("masters")) or 0),
-        has_quorate_daemon=supports_daemon and primitive is not None and runtime_xml.tag != "rkt",
+        has_quorate_daemon=cluster.policy.bundle_daemon and primitive is not None and runtime_xml.tag != "rkt",
     )
     count = parse_score(runtime.get("replicas")) or info.promoted_max or 1
     hostnames = [f"{name}-{number}" for number in range(limit_instance_count(reader, name, count, node_count))]

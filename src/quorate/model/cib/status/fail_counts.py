@@ -22,12 +22,11 @@ if TYPE_CHECKING:
 INFINITY = 1_000_000
 
 
-def increment_fail_count(cib: Cib, result: ActionResult, *, resolves_on_fail: bool = True) -> bool:
+def increment_fail_count(cib: Cib, result: ActionResult) -> bool:
     """Increment the fail count of a failed operation.
 
     Recurring operations, promote and demote add one. A start adds one, or sets INFINITY with start-failure-is-fatal. A
     stop sets INFINITY. Probes, migrations, reloads and non-recurring operations with on-fail=ignore do not count.
-    `resolves_on_fail` is false while a member is older than the rule version `RESOLVED_ON_FAIL`.
     """
     if result.rc == OCF_REFUSED or not is_failed_result(effective_rc(result.rc), result.status, result.key):
         return False
@@ -39,8 +38,8 @@ def increment_fail_count(cib: Cib, result: ActionResult, *, resolves_on_fail: bo
         is_fatal = True
     elif not result.interval_ms and result.operation not in ("promote", "demote", "asyncmon"):
         return False
-    on_fail = _effective_on_fail(cib, result) if resolves_on_fail else _former_on_fail(cib, result)
-    if operation_option_value("on-fail", on_fail) == "ignore" and not (resolves_on_fail and result.interval_ms):
+    on_fail = _effective_on_fail(cib, result)
+    if operation_option_value("on-fail", on_fail) == "ignore" and not result.interval_ms:
         return False
     suffix = failure_suffix(result.resource, result.operation, result.interval_ms)
     count = INFINITY if is_fatal else _parse_score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
@@ -74,21 +73,6 @@ def _effective_on_fail(cib: Cib, result: ActionResult) -> str | None:
     resolver = resolved(cib, result.changed_at)
     resource = resolver.find(result.resource) or resolver.unconfigured_resource()
     return resource.operation_meta(result.operation, result.interval_ms).get("on-fail")
-
-
-def _former_on_fail(cib: Cib, result: ActionResult) -> str | None:
-    """Return the `on-fail` as 0.3.0 reads it: without regard to rules, scores and references."""
-    primitive = _configured_primitive(cib, result.resource)
-    while primitive is not None:
-        for operation in primitive.iterfind("operations/op"):
-            if operation.get("name") == result.operation and _has_interval(operation, result.interval_ms):
-                value = operation.get("on-fail") or _pair_value(operation.iterfind("meta_attributes/nvpair"), "on-fail")
-                if value is not None:
-                    return value
-        template = primitive.get("template")
-        primitive = cib.find_id(template) if template else None
-    defaults = cib.section("op_defaults")
-    return None if defaults is None else _pair_value(defaults.iterfind("meta_attributes/nvpair"), "on-fail")
 
 
 def _configured_primitive(cib: Cib, resource: str) -> Element | None:
