@@ -18,6 +18,7 @@ from quorate.simulation.faults.nodes import DiskFull, DiskStall
 from quorate.simulation.faults.surroundings import ArbiterDown
 from tests.campaigns.disks.campaign import run_seed
 from tests.campaigns.disks.mutants import BUGS
+from tests.simulation.assumed_promises import with_assumed_promises
 
 from .crossed_cluster import form_cluster
 from .outages import WATCHDOG, Outage
@@ -190,9 +191,10 @@ def test_the_healthy_node_of_a_pair_stores_any_attribute_once_its_degraded_peer_
     assert outage.crm(f"{command} false")[0] == 0
 
 
+@with_assumed_promises()
 def test_no_failover_relies_on_an_assumed_promise_that_its_node_has_forgotten() -> None:
     def scenario() -> None:
-        options = "configure property stonith-enabled=false failover-time=compatible no-quorum-policy=freeze"
+        options = "configure property stonith-enabled=false failover-time=clean-stop no-quorum-policy=freeze"
         accept = f"configure property two-nodes-without-defence={ACCEPTED}"
         outage = Outage(3, "configure location home web inf: n2", options, accept, tables=WATCHDOG)
         for name in ("n2", "n3"):
@@ -218,8 +220,9 @@ def test_no_failover_relies_on_an_assumed_promise_that_its_node_has_forgotten() 
     assert_catches(mock.patch.object(PromiseRecords, "has_assumed_promises", lambda _: False), scenario, "two owners")
 
 
+@with_assumed_promises()
 def test_a_node_that_needs_its_disk_stays_while_it_has_nothing_to_write() -> None:
-    outage = Outage(3, "configure property failover-time=compatible", tables=WATCHDOG)
+    outage = Outage(3, "configure property failover-time=clean-stop", tables=WATCHDOG)
     node = outage.nodes["n1"]
     manager = node.manager
     node.deliver(ev.SaveFinished(key=0, error="read-only file system"))

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import copy
+from typing import get_args
 from unittest import mock
 
 import pytest
 
 from quorate.core.replication import floor
-from quorate.model.messages import protocol
+from quorate.model.messages import protocol, remote
 from quorate.model.rule_versions import OLDEST_RELEASE
 from quorate.model.words import in_words
-from tests.releases import LAST_RELEASE, REFUSED_RELEASE
+from tests.releases import LAST_RELEASE, REFUSED_RELEASE, REFUSED_VERSION
 from tests.simulation.mixed_releases import CURRENT, MixedCluster
+from tests.simulation.race_sites import release
 from tests.simulation.regressions import assert_catches
 from tests.unit.tools.served_cluster import SimulatedConnection, run_crm
 
@@ -183,3 +185,36 @@ def test_the_last_release_agrees_on_the_state(commits: tuple[str, ...]) -> None:
         site.boot(name, wait_s=0)
         assert_agreement()
     assert site.fenced == list(site.nodes) and not site.refusals
+
+
+@pytest.mark.parametrize("commit", [CURRENT, LAST_RELEASE])
+def test_each_node_is_awaited_for_its_own_meaning_of_the_compatible_failover_time(commit: str) -> None:
+    options = {"stonith-enabled": "false", "failover-time": "compatible"}
+    others = LAST_RELEASE if commit == CURRENT else CURRENT
+    site = MixedCluster(commit, others, others, options=options, tables=WATCHDOG)
+    site.boot()
+    assert run_crm(site.cluster, "n1" if commit == CURRENT else "n2", "configure location home web inf: n1")[0] == 0
+    site.wait(5)
+    kept, awaited = site.nodes["n1"].manager.promises.binding_promise, site.nodes["n2"].manager.promises.records["n1"]
+    assert site.owners == ["n1"] and kept.off_ms == awaited.promise.off_ms
+    assert kept.reason == ("clean-stop" if commit == CURRENT else "assumed")
+    site.isolate("n1")
+    site.wait(kept.off_ms / 1_000 + 10)
+    assert site.owners and "n1" not in site.owners
+
+
+def list_wire_fields(messages: object) -> dict[str, tuple[str, ...]]:
+    return {kind.__struct_config__.tag: kind.__struct_encode_fields__ for kind in get_args(messages)}
+
+
+def test_a_remote_node_below_the_floor_understands_its_host() -> None:
+    """It applies no rules, and a refusal would get it fenced with its services. So it is served like any other."""
+    if not release.unpack_release(OLD):
+        pytest.skip(release.MISSING)
+    old = release.import_released("model.messages.remote", OLD)
+    greeting = old.RemoteHello(version=old.VERSION, node="far", boot_id="b", run_id="r", release=REFUSED_VERSION)
+    assert remote.decode_from_remote(old.encode(greeting)).version == remote.VERSION
+    for ours, theirs in ((remote.ToRemote, old.ToRemote), (remote.FromRemote, old.FromRemote)):
+        assert list_wire_fields(ours) == list_wire_fields(theirs)
+    begin = remote.Begin(version=remote.VERSION, host="n1", token=7, start_kind=remote.SessionStartKind.RESUME)
+    assert old.encode(old.decode_to_remote(remote.encode(begin))) == remote.encode(begin)

@@ -2,6 +2,7 @@
 
 import itertools
 import random
+from contextlib import nullcontext
 from unittest import mock
 
 import pytest
@@ -14,6 +15,7 @@ from quorate.core.manager.own_promise import OwnPromise
 from quorate.core.promises.table import decode_table
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import SlowStops
+from tests.simulation.assumed_promises import with_assumed_promises
 
 from .regressions import assert_catches
 from .schedules import SERVICE, Schedule
@@ -173,13 +175,15 @@ def check_cut_while_leaving(after_s, failover_time):
     assert len(stops.owners) == 1, "two-owners"
 
 
+@with_assumed_promises()
 def test_an_assumed_promise_binds_a_leaving_node_until_its_withdrawal_is_recorded():
     mutant = mock.patch.object(OwnPromise, "is_bound", return_value=False)
-    assert_catches(mutant, lambda: check_cut_while_leaving(0, "compatible"), "two-owners")
+    assert_catches(mutant, lambda: check_cut_while_leaving(0, "clean-stop"), "two-owners")
 
 
+@with_assumed_promises()
 def test_withdrawing_an_assumed_promise_does_not_prevent_a_downgrade():
-    stops = Stops("majority-lapse", 3, is_managed=False, failover_time="compatible")
+    stops = Stops("majority-lapse", 3, is_managed=False, failover_time="clean-stop")
     stops.stop("n1", wait_s=2)
     assert not stops.stored_table("n1").forbids_downgrade
     stops.cluster.nodes["n1"].start_software()
@@ -232,10 +236,11 @@ def test_a_manager_that_restarts_during_the_stop_causes_no_reset(name, recipe, i
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("failover_time", ["auto", "compatible"])
+@pytest.mark.parametrize("is_assumed", [False, True])
 @pytest.mark.parametrize("after_ms", [1, 2, 4, 8, 15, 30, 60, 120, 250])
-def test_a_cut_at_any_moment_of_a_leave_gives_one_owner(after_ms, failover_time):
-    check_cut_while_leaving(after_ms / 1_000, failover_time)
+def test_a_cut_at_any_moment_of_a_leave_gives_one_owner(after_ms, is_assumed):
+    with with_assumed_promises() if is_assumed else nullcontext():
+        check_cut_while_leaving(after_ms / 1_000, "auto")
 
 
 CLUSTERS = [

@@ -11,6 +11,7 @@ from tests.campaigns.random_faults.campaign import find_failing_seed, run_seed
 from tests.campaigns.random_faults.command import main
 from tests.campaigns.random_faults.mutants import MUTANTS
 from tests.campaigns.random_faults.plan import SELF_FENCING_RECIPES
+from tests.simulation.assumed_promises import with_assumed_promises
 
 from . import regressions
 from .crossed_cluster import form_cluster
@@ -94,10 +95,11 @@ def test_a_node_with_an_assumed_promise_and_no_watchdog_starts_services() -> Non
         WatchdogMissing(node="n2").inject(schedule.cluster)
         PowerCut(node="n2", duration_ns=SECOND).inject(schedule.cluster)
         schedule.wait(30)
-        schedule.cluster.set_option("n1", "failover-time", "compatible")
-        schedule.wait(5)
-        schedule.cluster.set_standby("n1", "n1", "on")
-        schedule.wait_for_failover(longest_s=20)
+        with with_assumed_promises():
+            schedule.cluster.set_option("n1", "failover-time", "clean-stop")
+            schedule.wait(5)
+            schedule.cluster.set_standby("n1", "n1", "on")
+            schedule.wait_for_failover(longest_s=20)
 
     assert_catches(regressions.hide_an_unarmed_watchdog(), scenario, "no failover")
 

@@ -7,6 +7,7 @@ from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import agreed_settings
 from quorate.simulation.faults.nodes import SlowStops
 from tests.campaigns.random_faults.self_fencing import SERVICE
+from tests.simulation.assumed_promises import with_assumed_promises
 
 from .schedules import Schedule
 
@@ -63,8 +64,9 @@ def test_a_service_is_covered_as_soon_as_it_requires_more_than_nothing():
 
 
 @pytest.mark.parametrize(("recipe", "size"), [("lock-lapse", 2), ("majority-lapse", 3)])
+@with_assumed_promises()
 def test_an_assumed_promise_does_not_follow_a_change_that_was_never_committed(recipe, size):
-    schedule = Schedule(recipe, size, failover_time="compatible")
+    schedule = Schedule(recipe, size, failover_time="clean-stop")
     schedule.isolate("n1")
     schedule.wait(0.3)
     schedule.cluster.set_option("n1", "maintenance-mode", "true")
@@ -115,8 +117,9 @@ def test_an_even_split_resets_nobody_where_the_watchdog_is_the_fence_device():
 
 
 @pytest.mark.parametrize("is_cut_off", [False, True])
+@with_assumed_promises()
 def test_a_lone_node_leaves_serving_under_an_assumed_promise_only_if_the_arbiter_locks_the_other_out(is_cut_off):
-    schedule = Schedule("lock-lapse", 2, failover_time="compatible")
+    schedule = Schedule("lock-lapse", 2, failover_time="clean-stop")
     schedule.cut_heartbeats("n1")
     schedule.wait(70)
     if is_cut_off:
@@ -129,8 +132,9 @@ def test_a_lone_node_leaves_serving_under_an_assumed_promise_only_if_the_arbiter
 
 
 @pytest.mark.parametrize("gap_s", [0.03, 0.05, 0.1, 0.2])
+@with_assumed_promises()
 def test_a_pair_with_assumed_promises_is_stopped_under_an_unmanaged_service(gap_s):
-    schedule = Schedule("lock-lapse", 2, failover_time="compatible", engine="views")
+    schedule = Schedule("lock-lapse", 2, failover_time="clean-stop", engine="views")
     schedule.cluster.set_managed("n1", SERVICE, "false")
     schedule.wait(3)
     schedule.cluster.nodes["n2"].ask_to_stop()

@@ -38,7 +38,7 @@ from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.engine.absences import CHANGE_GRACE_NS
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.self_fencing.promises import COMPATIBLE, NOTHING, Promise, describe_promise, strongest
+from quorate.model.self_fencing.promises import NOTHING, Promise, describe_promise, strongest
 from quorate.model.words import in_words
 
 from .cluster import ClusterForOwnPromise
@@ -204,31 +204,31 @@ class OwnPromise(ManagerPart):
         cluster, table = self._cluster, self._cluster.promises
         desired_value, assumed_value = self._choose_promises(now)
         # An assumed promise is withdrawn like any other: by a statement that a majority records.
-        is_compatible = self._wants_assumed_promise() and desired_value not in (_LEFT_SERVING, _OTHERS_SHUT_DOWN)
-        if is_compatible and not table.is_stated:
+        is_assumed = self._wants_assumed_promise() and desired_value not in (_LEFT_SERVING, _OTHERS_SHUT_DOWN)
+        if is_assumed and not table.is_stated:
             return []
-        self._desired_promise = assumed_value if is_compatible else desired_value
-        promise = assumed_value if is_compatible else self._enforceable_promise(desired_value)
+        self._desired_promise = assumed_value if is_assumed else desired_value
+        promise = assumed_value if is_assumed else self._enforceable_promise(desired_value)
         if promise is None:
             return []
         record, statement = table.records[cluster.node], self._statement
         is_done = (record.promise, record.is_assumed, table.binding_promise, table.is_stated) == (
             promise,
-            is_compatible,
+            is_assumed,
             promise,
-            not is_compatible,
+            not is_assumed,
         )
         if is_done and (statement is None or self._is_statement_applied):
             return []
-        if statement is None or (statement.promise, statement.is_assumed) != (promise, is_compatible):
+        if statement is None or (statement.promise, statement.is_assumed) != (promise, is_assumed):
             table.binding_promise, table.is_stated = strongest(promise, table.binding_promise), True
             self._serial += 1
             self._statement = entries.PromiseStated(
-                node=cluster.node, promise=promise, is_assumed=is_compatible, serial=self._serial
+                node=cluster.node, promise=promise, is_assumed=is_assumed, serial=self._serial
             )
             self._is_statement_sent = self._is_statement_applied = False
         elif self._is_statement_applied and self._records.is_recorded(cluster.node, now):
-            table.binding_promise, table.is_stated = promise, not is_compatible
+            table.binding_promise, table.is_stated = promise, not is_assumed
         elif self._is_statement_applied:
             return self._records.open_lineage(cluster.situation.online, now)
         return []
@@ -241,12 +241,10 @@ class OwnPromise(ManagerPart):
         return [fx.SubmitEntry(entry=self._statement)]
 
     def _wants_assumed_promise(self) -> bool:
-        """Return whether the options ask for assumed promises, or a voter may not be able to read a stated one.
+        """Return whether a voter is unknown, and may therefore wait only for the assumed promise.
 
         A node that has already stated a promise goes on doing so. One that has only withdrawn it does not.
         """
-        if self._cluster.options.failover_time_ms == COMPATIBLE:
-            return True
         table = self._cluster.promises
         if table.is_stated and table.binding_promise.reason not in (
             "assumed",

@@ -44,7 +44,7 @@ from quorate.model import entries
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.engine import group
 from quorate.model.entries import MAJORITY_STEP
-from quorate.model.self_fencing.promises import COMPATIBLE, Promise, PromiseRecord
+from quorate.model.self_fencing.promises import Promise, PromiseRecord
 
 from . import unstored_expiries
 from .cluster import ClusterForRecords
@@ -151,9 +151,7 @@ class PromiseRecords(ManagerPart):
         cluster, records = self._cluster, self._cluster.promises.records
         if not cluster.configuration.can_self_fence or cluster.electorate.allows_dual_quorum:
             return False
-        return cluster.options.failover_time_ms == COMPATIBLE or any(
-            name not in records or records[name].is_assumed for name in cluster.electorate.names
-        )
+        return any(name not in records or records[name].is_assumed for name in cluster.electorate.names)
 
     def assumed_promise_of(self, node: str) -> Promise:
         """Return the promise that the current options imply for a node that states none."""

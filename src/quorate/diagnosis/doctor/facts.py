@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.core.promises.choice import assumed_promise, desired_promise, limit_of, no_promise_reason
+from quorate.core.promises.choice import desired_promise, limit_of, no_promise_reason
 from quorate.core.promises.times import PromiseTiming
 from quorate.diagnosis.prediction import LiveState
 from quorate.model.arbiters import Nature
@@ -21,7 +21,7 @@ from quorate.model.fencing.devices import AgentCapabilities, FenceDevice
 from quorate.model.messages import protocol
 from quorate.model.messages.peer_requests import MachineProblem as MachineProblem
 from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
-from quorate.model.self_fencing.promises import COMPATIBLE, has_feeder
+from quorate.model.self_fencing.promises import has_feeder
 from quorate.model.settings import Settings
 from quorate.model.settings.token_beyond_pace import pace_limit_ms
 from quorate.model.state.drills import DrillRecord, ReadinessProblem
@@ -157,16 +157,13 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
     # the feeder is the process that feeds the watchdog and enforces a promise
     if not has_feeder(timing.watchdog_ms, timing.arbiters):
         return ()
-    # With `failover-time=compatible`, the nodes publish no promises. They are assumed to behave like earlier versions.
-    is_assumed = options.failover_time_ms == COMPATIBLE
-    promise_for = assumed_promise if is_assumed else desired_promise
-    promises = ((node.name, promise_for(cib, options, timing, node.name)) for node in settings.nodes)
+    promises = ((node.name, desired_promise(cib, options, timing, node.name)) for node in settings.nodes)
     return tuple(
         protocol.NodePromise(
             node=name,
             promise=promise,
-            failover_ms=timing.failover_ms(promise.off_ms, is_assumed=is_assumed) if promise.off_ms else 0,
-            is_assumed=is_assumed,
+            failover_ms=timing.failover_ms(promise.off_ms, is_assumed=False) if promise.off_ms else 0,
+            is_assumed=False,
             limit=limit_of(promise, options, timing),
         )
         for name, promise in promises

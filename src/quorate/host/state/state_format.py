@@ -4,10 +4,9 @@ use safely.
 A release that does not know the version changes nothing, and raises `PlaceError` (a file or directory of the node
 cannot be used).
 
-The version also guards against an unsafe downgrade. A node can promise the other nodes that it will self-fence within a
-given time, and they rely on that. Earlier releases would not keep some of these promises. So the version is raised to
-`NEWEST_FORMAT` while such a promise is in force, and those releases then refuse to start. At other times the version is
-`FORMAT_WITHOUT_PROMISE`.
+The version also says whether the node has stated a promise to self-fence within a given time, on which the other nodes
+rely. It is `NEWEST_FORMAT` while such a promise is in force, so that a missing table of promises is noticed, and
+`FORMAT_WITHOUT_PROMISE` at other times.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from quorate.base import atomic_file, inherited_token
 from quorate.host.places import PlaceError
 
 NEWEST_FORMAT = 3  # docs/dev/stored-formats.md lists the versions.
-FORMAT_WITHOUT_PROMISE = 2  # Written while the node has made no promise that earlier releases would break.
+FORMAT_WITHOUT_PROMISE = 2  # Written while the node is bound by no stated promise.
 FILE_NAME = "format"
 _BYTES_MAX = 32
 
@@ -46,12 +45,12 @@ def write_format(state_dir: Path) -> None:
 
 
 def has_self_fencing_promise(state_dir: Path) -> bool:
-    """Return whether this node has made a promise to self-fence that earlier releases would not keep."""
+    """Return whether this node is bound by a stated promise to self-fence."""
     return _stored_format(state_dir) == NEWEST_FORMAT
 
 
 def set_self_fencing_promise(state_dir: Path, *, is_bound: bool) -> None:
-    """Make earlier releases refuse the state directory, or let them use it again. Raises OSError."""
+    """Record whether this node is bound by a stated promise. Raises OSError."""
     if (_stored_format(state_dir) == NEWEST_FORMAT) != is_bound:
         atomic_file.write(
             state_dir / FILE_NAME, f"{NEWEST_FORMAT if is_bound else FORMAT_WITHOUT_PROMISE}\n".encode(), 0o644

@@ -297,7 +297,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         description="With a time, such as 15s, a node that is cut off and still runs a service resets itself shortly "
         "before that time has passed. clean-stop gives the node enough time to stop its services. auto means 10s to 25s "
         "if there is no fence device, and clean-stop otherwise. New clusters are created with auto. "
-        "compatible gives the longer time of releases without this option; set it before you go back to one. The "
+        "compatible is another name for clean-stop. The "
         "option has an effect only with a watchdog or an arbiter.",
     ),
     Option(

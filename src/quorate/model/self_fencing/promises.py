@@ -26,7 +26,8 @@ from quorate.model.ids import ViewId
 from quorate.model.sentences import Sentence, say
 
 FAILOVER_TIME = "failover-time"  # the cluster option
-AUTO, CLEAN_STOP, COMPATIBLE = "auto", "clean-stop", "compatible"  # the values of `failover-time` that are not times
+# The values of `failover-time` that are not times. Stored configurations may have the last, which means `CLEAN_STOP`.
+AUTO, CLEAN_STOP, COMPATIBLE = "auto", "clean-stop", "compatible"
 
 DRIFT_PPM = 10_000  # How much slower a lost node's clock may run, in parts per million. An arbiter can raise it.
 MARGIN_MS = 1_000  # A safety margin for a reset that begins late.

@@ -82,8 +82,8 @@ def test_a_failover_time_that_cannot_be_kept_is_refused():
     assert decode_table(saved(nodes, "n1").data).binding_promise.off_ms == 7_000
 
 
-def test_an_earlier_release_may_run_again_when_the_failover_time_is_compatible():
+def test_the_promises_stay_stated_when_the_failover_time_is_compatible():
     nodes = cluster()
     assert all(saved(nodes, name).refuses_older_versions for name in nodes.managers)
     assert set_option(nodes, "failover-time", "compatible").rc == 0
-    assert not any(saved(nodes, name).refuses_older_versions for name in nodes.managers)
+    assert all(saved(nodes, name).refuses_older_versions for name in nodes.managers)

@@ -92,6 +92,7 @@ def test_the_time_is_unknown_without_a_cib_and_for_a_remote_node() -> None:
         (SHORT_TOKEN + ARBITRATED + DELAY, "auto", 10),
         (SHORT_TOKEN + ARBITRATED + LONG_DELAY, "auto", 301),
         (three(), "compatible", 80),
+        (three(), "clean-stop", 80),
     ],
 )
 def test_the_doctor_quotes_the_whole_time(settings: str, failover_time: str, seconds: int) -> None:

@@ -27,7 +27,6 @@ from quorate.model.dates.time import parse_interval_ms
 from quorate.model.fencing.advice import ways_to_fence
 from quorate.model.fencing.configuration import read_devices
 from quorate.model.messages import protocol
-from quorate.model.self_fencing.promises import COMPATIBLE
 from quorate.model.self_fencing.watchdog_driver import whole_seconds
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings.token_beyond_pace import pace_ms
@@ -104,7 +103,7 @@ def promise_banners(cluster: ClusterView) -> Iterator[Sentence]:
             yield say("promise.slow-watchdog", node=entry.node, failover_ms=entry.failover_ms)
         if cluster.configuration.watchdog_ms and not entry.promise.has_watchdog:
             yield say("promise.no-device", node=entry.node)
-    if promises and cluster.options.failover_time_ms != COMPATIBLE:
+    if promises:
         records = cluster.promises.records
         possibly_older_nodes = tuple(
             name for name in cluster.electorate.votes if name not in records or records[name].is_older_release
