@@ -221,6 +221,14 @@ def test_diskless_sbd_needs_pacemaker_stopped_on_all_nodes(machine, sbd_file, gr
     assert machine.switch().return_value == code and machine.has_changed_units() is not bool(code)
 
 
+def test_a_variable_with_invalid_bytes_is_refused_before_anything_stops(machine):
+    machine.write("etc/default/pacemaker", "")
+    (machine.root / "etc/default/pacemaker").write_bytes("PASSWORD=köln\n".encode("latin-1"))
+    result = machine.switch()
+    assert result.return_value == Exit.DATAERR and "PASSWORD: a character is not UTF-8" in result.output
+    assert not machine.has_changed_units()
+
+
 def test_with_diskless_sbd_the_first_run_stops_only_pacemaker(machine, monkeypatch):
     machine.processes, machine.corosync_groups = {"sbd", "corosync"}, "crmd\\x00\n"
     with monkeypatch.context() as patch:
