@@ -7,7 +7,7 @@ from unittest import mock
 
 import pytest
 
-from quorate.core.replication import establish, machine
+from quorate.core.replication import establish, view_change
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import status
 from quorate.model.ids import SECOND
@@ -64,7 +64,7 @@ def test_tickets_failures_and_fencings_survive(separate: Callable[[Story, str], 
         assert fencings and fencings <= set(read_state(story).fences)
         assert status.get_attribute(read_state(story).cib, "n2", "fail-count-mail#monitor_10000") == "1"
 
-    assert_catches(mock.patch.object(machine, "BLANK_STATUS_OFFSET", 0), play, "healthy node")
+    assert_catches(mock.patch.object(view_change, "BLANK_STATUS_OFFSET", 0), play, "healthy node")
 
 
 def test_a_ticket_that_the_rebooted_node_revokes_stays_revoked() -> None:

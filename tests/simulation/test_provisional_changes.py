@@ -10,7 +10,7 @@ import pytest
 from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core import effects as fx
 from quorate.core.manager.clients import fencing_repairs, overlap_changes
-from quorate.core.replication import establish, machine, provisional, saving
+from quorate.core.replication import establish, provisional, saving, view_change
 from quorate.core.replication.entry_log import EntryLog
 from quorate.core.replication.state import ReplicatedState
 from quorate.diagnosis.doctor import objection_to_reload
@@ -77,7 +77,7 @@ def lost_forks(monkeypatch) -> list[fx.SaveFork]:
         forks.extend(effect for effect in effects if isinstance(effect, fx.SaveFork) and effect.has_lost_changes)
         return effects
 
-    monkeypatch.setattr(machine, "fork_effects", record)
+    monkeypatch.setattr(view_change, "fork_effects", record)
     return forks
 
 

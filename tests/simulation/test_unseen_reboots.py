@@ -11,7 +11,7 @@ import pytest
 from quorate.analysis.incidents.summary import format_cause
 from quorate.core.incidents.losses import LossReader
 from quorate.core.manager.incident_facts import LiveFactReader
-from quorate.core.replication import machine
+from quorate.core.replication import view_change
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.incidents import Incident, IncidentCause
@@ -106,7 +106,7 @@ def test_services_that_a_node_stops_beside_frozen_peers_are_an_outage() -> None:
     check_record(story)
 
 
-@mock.patch.object(machine, "BLANK_STATUS_OFFSET", 0)  # Its state wins, as with an earlier release.
+@mock.patch.object(view_change, "BLANK_STATUS_OFFSET", 0)  # Its state wins, as with an earlier release.
 def test_the_record_of_a_rebooted_node_does_not_replace_that_of_its_peers() -> None:
     story = start_cluster()
     pair = '<nvpair id="policy" name="no-quorum-policy" value="freeze"/>'

@@ -24,7 +24,7 @@ _QUIET_PAIR = f"{_SIMPLE} pair no-command no-fault"
 
 @mutant("a manager exits when a write fails", f"{_SIMPLE} pair no-command power-cut disk-fails all-disks")
 def degraded_node_quits() -> list[Any]:
-    return [mock.patch.object(ReplicationMachine, "_must_have_disk", lambda _: True)]
+    return [mock.patch.object(PromiseRecords, "has_assumed_promises", lambda _: True)]
 
 
 @mutant("all entries wait behind a change that waits for a disk", f"{_QUIET_PAIR} disk-stalls")

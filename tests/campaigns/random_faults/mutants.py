@@ -30,6 +30,7 @@ from quorate.core.replication import apply as apply_module
 from quorate.core.replication import establish as establish_module
 from quorate.core.replication import establish as plan_module
 from quorate.core.replication import machine as log
+from quorate.core.replication import view_change
 from quorate.core.replication.disk_writes import DiskWrites
 from quorate.model import entries
 from quorate.model.cib import status
@@ -359,7 +360,7 @@ def snapshot_skipped() -> list[Any]:
     def make_plan(*arguments: Any) -> Any:
         return msgspec.structs.replace(original(*arguments), needs_snapshot=())
 
-    return [mock.patch.object(log, "make_plan", make_plan)]
+    return [mock.patch.object(view_change, "make_plan", make_plan)]
 
 
 @mutant("a restarted manager leaves the agents of its predecessor running", kinds="restart-in-action")

@@ -1,18 +1,13 @@
-"""The objects that all components (*parts*) of the manager share.
+"""The cluster as this node currently knows it, which all components (*parts*) of the manager share.
 
-`ClusterKnowledge` is the cluster as this node currently knows it. `OutputCollector` gathers what the parts produce
-while they handle one event. This module makes no decisions.
+This module makes no decisions.
 """
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterable
 from typing import Protocol, TypeVar
 
-from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import ManagerOutput
 from quorate.core.promises.table import PromiseTable
 from quorate.core.promises.times import PromiseTiming
 from quorate.core.quorum.agreement import electorate_from_cib
@@ -27,6 +22,7 @@ from quorate.model.self_fencing.promises import FeederReport
 
 from .configuration import ManagerConfiguration
 from .optional_parts import OptionalParts
+from .outputs import OutputCollector as OutputCollector
 
 _Replica = TypeVar("_Replica", bound=ReplicaView, covariant=True)
 
@@ -183,30 +179,3 @@ def initial_situation(node: str, *, incarnation: int) -> ev.ClusterSituation:
         boot_ids=(),
         incarnation=incarnation,
     )
-
-
-class OutputCollector:
-    """Collects the outputs that the manager produces for one event."""
-
-    def __init__(self) -> None:
-        self.effects: list[fx.Effect] = []  # for the driver (the program that runs the manager), in order
-        # The inner queue. The manager routes each item to the log, to other parts or to the driver, after the items
-        # before it.
-        self.inner_queue: deque[ManagerOutput] = deque()
-
-    def emit(self, *effects: fx.Effect) -> None:
-        """Add effects for the driver."""
-        self.effects.extend(effects)
-
-    def enqueue(self, outputs: Iterable[ManagerOutput]) -> None:
-        """Append outputs to the inner queue."""
-        self.inner_queue.extend(outputs)
-
-    def report(self, severity: str, code: str, **fields: str) -> None:
-        """Add a message for this node's system log."""
-        self.effects.append(fx.Report(severity=severity, code=code, fields=fields))
-
-    def take(self) -> list[fx.Effect]:
-        """Return the effects for the driver and clear them for the next event."""
-        effects, self.effects = self.effects, []
-        return effects

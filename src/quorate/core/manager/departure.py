@@ -37,9 +37,10 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store import notes
 
 from .arbitration_inputs import ArbitrationInputsForDeparture
-from .cluster import ClusterView, OutputCollector
+from .cluster import ClusterView
 from .feeder_terms import FeederLinkView
 from .leave_consent import CONSENT_TIMER, LeaveConsent, needed_leaving_nodes
+from .outputs import OutputCollector
 from .own_promise import OwnPromiseForDeparture
 from .restart_facts import RestartFactsForSaving
 

@@ -18,7 +18,8 @@ from quorate.model.ids import SECOND
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings.agreed import agreed_settings
 
-from .cluster import ClusterView, OutputCollector
+from .cluster import ClusterView
+from .outputs import OutputCollector
 
 # How long the status shows a sender that is not in the settings, by the code of the diagnosis. A removed node is heard
 # only for a moment, because it stops when it is notified.

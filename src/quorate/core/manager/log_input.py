@@ -11,7 +11,7 @@ from quorate.core.executor.interface import ExecutorForStops
 from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.replication.floor import Refusal
 from quorate.core.replication.interface import ReplicaForInput
-from quorate.core.replication.machine import HELLO_TIMER
+from quorate.core.replication.view_change import HELLO_TIMER
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 

@@ -58,7 +58,7 @@ from .arbitration_inputs import ArbitrationInputs
 from .clients import ClientRequestHandler
 from .clients.status_page import StatusReplyBuilder
 from .clients.ticket_commands import TicketCommands
-from .cluster import ClusterKnowledge, InvariantError, OutputCollector, initial_situation
+from .cluster import ClusterKnowledge, InvariantError, initial_situation
 from .configuration import ManagerConfiguration
 from .degraded_nodes import DegradedNodeReporter
 from .departure import NodeDeparture
@@ -77,6 +77,7 @@ from .no_view import NoViewTimeout
 from .node_elements import NodeElementUpkeep
 from .node_loads import NodeLoadRecorder
 from .option_dates import OptionChangeTimer
+from .outputs import OutputCollector
 from .own_promise import OwnPromise
 from .promise_records import PromiseRecords
 from .removal import REMOVAL_CAUSE, NodeRemoval

@@ -15,8 +15,9 @@ from quorate.model.engine import group
 from quorate.model.engine.absences import tolerated_silence_ns
 from quorate.model.ids import SECOND
 
-from .cluster import ClusterView, OutputCollector
+from .cluster import ClusterView
 from .departure import DepartureView
+from .outputs import OutputCollector
 from .safety import needs_proof_of_stop
 from .settings.interface import SettingsView
 

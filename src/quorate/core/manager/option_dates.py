@@ -11,7 +11,8 @@ from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model.cib import parsed_options_at
 from quorate.model.ids import SECOND
 
-from .cluster import ClusterView, OutputCollector
+from .cluster import ClusterView
+from .outputs import OutputCollector
 
 OPTION_CHANGE_TIMER = "node-options"
 

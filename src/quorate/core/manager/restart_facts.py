@@ -35,10 +35,11 @@ from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.ids import MILLISECOND, SECOND
 
 from .arbitration_inputs import ArbitrationInputsView
-from .cluster import ClusterView, OutputCollector
+from .cluster import ClusterView
 from .effective_token import EffectiveTokenView
 from .feeder_terms import FeederLinkView
 from .losses import LossHistoryView
+from .outputs import OutputCollector
 from .own_status import encode_own_status, is_only_member
 from .promise_records import PromiseRecordsView
 from .saved_facts import FACTS_FORMAT, SavedAbsentNode, SavedFacts, TicketWithdrawal

@@ -19,10 +19,11 @@ from quorate.model.cib import CibError
 from quorate.model.encoding.untrusted import decode_msgpack
 
 from .arbitration_inputs import ArbitrationInputs
-from .cluster import ClusterKnowledge, InvariantError, OutputCollector
+from .cluster import ClusterKnowledge, InvariantError
 from .effective_token import EffectiveTokenTimeout
 from .feeder_terms import FeederLink
 from .losses import NodeLossHistory
+from .outputs import OutputCollector
 from .own_status import restore_own_status
 from .promise_records import PromiseRecords
 from .saved_facts import SavedAbsentNode, SavedFacts

@@ -4,78 +4,37 @@ The membership and messaging process (the "engine") reports each new membership 
 agreed order. This state machine handles those events. It does no I/O itself, but returns "effects": instructions such
 as a disk write or a timer, which the caller executes.
 
-Each view goes through these phases:
-- COLLECTING_HELLOS: every member sends a hello message that describes its state. One member is chosen as the *source*,
-  whose state all adopt.
-- AWAITING_SNAPSHOT: this node waits for a snapshot from the source, if it needs one.
-- SAVING: the starting state and the view's number (its "epoch") are written to disk. A problem of the disk ends
-  this wait (`disk_writes`).
-- SYNCED: this node holds the view's state.
-
-Only entries that are delivered after the last hello count. A member that waits for the snapshot keeps them in a bounded
-buffer.
-
-This module decides when this node is synced, and when a view continues without a member. See also `establish.py` (whose
-state is adopted), `apply.py` (what an entry does), `entry_log.py` (commits), `replica.py` (write permission and the
-DC), `outbox.py` (the send queue), `saving.py` (disk writes) and `core/quorum` (the partition's permissions).
+This module only passes each event to the code that decides: `view_change` (the start of a view), `entry_log` (commits),
+`apply` (what an entry does), `replica` (write permission and the DC), `outbox` and `batches` (sending), `saving` and
+`disk_exit` (the disk). The partition's permissions are decided in `core/quorum`.
 
 Source: the project's rules of the log 1 to 6 (docs/dev/rules.md).
 """
 
 from __future__ import annotations
 
-import hashlib
-import zlib
-from collections.abc import Mapping, Sequence
-from typing import Any
-
-import msgspec
+from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import ManagerOutput
-from quorate.core.membership.configuration import LARGE_VIEW_NODES_MIN
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.file_comparison import collect_voting_settings, voting_settings
 from quorate.model import entries
-from quorate.model.cib import CibError, status
-from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.engine import group
 from quorate.model.entries import Ack, Hello, Message, MessageFragment, Proceed, Snapshot, Synced
-from quorate.model.ids import SECOND
-from quorate.model.rule_versions import OLDEST_RULES, RULES
-from quorate.model.settings.agreed import agreed_settings
-from quorate.model.words import in_words
 
 from . import apply as rules
-from . import provisional
 from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER, RECEIPT_TIMER
-from .disk_writes import DISK_DEADLINE_NS, DISK_TIMER
-from .entry_log import EntryLog
-from .establish import (
-    BLANK_STATUS_OFFSET,
-    SyncPlan,
-    establish_view_state,
-    foreign_members,
-    has_blank_status,
-    make_plan,
-    self_fence_effects,
-)
-from .floor import Refusal, choose_refusal, describe_refusal, is_admitted_by_outdated, is_idle, outdated_members
+from .disk_exit import DiskExit, exit_for_failed_write, exit_for_stall
+from .disk_writes import DISK_TIMER
+from .floor import Refusal, is_admitted_by_outdated
 from .outbox import FLOW_TIMER
 from .replica import Phase
-from .saving import cib_version_tuple, fork_effects
-from .state import ReplicatedState
 from .unsaved import UnsavedState
-from .unseen import resume_marks
-
-HELLO_DEADLINE_NS = 3 * SECOND  # after this much silence, the view continues without the missing hellos
-HELLO_TIMER = "replication-hello"
-REJOIN_NS = 10 * SECOND  # after this node has left a view with outdated members that have not recorded its shutdown
-REJOIN_TIMER = "replication-rejoin"
+from .view_change import HELLO_TIMER, REJOIN_TIMER, ViewChange
 
 
-class ReplicationMachine(EntryLog):
+class ReplicationMachine(ViewChange):
     """The state machine of the replicated log.
 
     The `handle_*` methods return the effects for the driver and the events for other parts of the node's main cluster
@@ -83,10 +42,11 @@ class ReplicationMachine(EntryLog):
     """
 
     def restore(self, *, dirty: bool, forked: str, lone_starts: int = 0) -> None:
-        """Restore two flags from disk, and the list of nodes that left the cluster with services still running.
+        """Restore three marks from disk, and the nodes that left the cluster with services still running.
 
-        `dirty` says that the configuration has changes that were never committed. `forked` names the fork, if any: a
-        saved copy of a configuration whose changes the cluster did not adopt. `lone_starts` is the mark of a last survivor.
+        - `dirty`: the configuration has changes that were never committed.
+        - `forked`: the name of the fork, if the configuration has diverged from the cluster's.
+        - `lone_starts`: how often this node, as the last survivor of a pair, may still start alone.
         """
         self._disk_saver.lone_starts, self._disk_saver.may_have_survivor_mark = lone_starts, lone_starts > 0
         for name, boot_id in self._disk_saver.restore(dirty=dirty, forked=forked).items():
@@ -111,31 +71,20 @@ class ReplicationMachine(EntryLog):
 
     def submit(self, entry: entries.Entry) -> list[ManagerOutput]:
         """Submit an entry to the log: now, or as soon as this node is synced and the engine has room."""
-        if self._joins_next_batch(entry):
-            self._is_holding_batch = True
+        awaits_commit = self.is_synced and self._outbox.can_send_now and self._has_open_batch
+        if self._batches.should_hold(entry, self._now, synced_count=len(self._synced), awaits_commit=awaits_commit):
+            self._batches.is_holding = True
             return self._outbox.enqueue(entry)
-        if self._is_holding_batch:  # No other entry waits for a batch, or overtakes one.
+        if self._batches.is_holding:  # No other entry waits for a batch, or overtakes one.
             lost = self._outbox.enqueue(entry)
             self._send_queued()
             return [*lost, *self._take_outputs()]
         if not self.is_synced or not self._outbox.can_send_now:
             return self._outbox.enqueue(entry)
         if isinstance(entry, entries.ActionRequest):
-            self._batch_sent_at = self._now
+            self._batches.sent_at = self._now
         self._send(entry)
         return self._take_outputs()
-
-    def _joins_next_batch(self, entry: entries.Entry) -> bool:
-        """Return whether an entry is a request for an action that waits until the earlier ones are committed.
-
-        Every member acknowledges what it has received to all others. The DC is the busiest node, so the others would
-        acknowledge each of its requests by itself. Requests that are made at the same moment are sent at once.
-        """
-        if not isinstance(entry, entries.ActionRequest) or len(self._synced) < LARGE_VIEW_NODES_MIN:
-            return False
-        return self._is_holding_batch or (
-            self.is_synced and self._outbox.can_send_now and self._now != self._batch_sent_at and self._has_open_batch
-        )
 
     @property
     def _has_open_batch(self) -> bool:
@@ -162,21 +111,19 @@ class ReplicationMachine(EntryLog):
                 self._send_queued()
             case _:
                 pass  # other parts of the manager handle the remaining events
-        if self._is_holding_batch and not self._has_open_batch:
-            self._batch_sent_at = now
+        if self._batches.is_holding and not self._has_open_batch:
+            self._batches.sent_at = now
             self._send_queued()
         return self._take_outputs()
 
     def handle_saved(self, event: ev.SaveFinished, now: int) -> list[ManagerOutput]:
         """Handle the result of a disk write."""
         self._now = now
-        if not event.key and event.error and self._disk_saver.disk.is_idle and self._must_have_disk():
+        if not event.key and event.error and self._disk_saver.disk.is_idle and self.has_assumed_promises():
             return []  # The driver's own check has failed. The node can stay until it has something to write.
         has_progress = self._disk_saver.on_write_finished(event, now)
-        if event.error and self._must_have_disk():
-            self._outputs.append(fx.Report(severity="critical", code="storage-failed", fields={"error": event.error}))
-            self._leave_and_rejoin("the state cannot be stored: " + event.error)
-            self._outputs.append(fx.StopNode(mode="exit", cause="storage: " + event.error))
+        if event.error and self.has_assumed_promises():
+            self._exit_for_disk(exit_for_failed_write(event.error))
             return self._take_outputs()
         self._announce_synced()
         self._release_hello()
@@ -192,7 +139,9 @@ class ReplicationMachine(EntryLog):
         self._now = now
         if name == DISK_TIMER:
             self._disk_saver.check_disk(now)
-            self._exit_if_disk_hangs(now)
+            disk = self._disk_saver.disk
+            if disk.is_suspended and (disk_exit := exit_for_stall(disk.lag_ns(now))) and self.has_assumed_promises():
+                self._exit_for_disk(disk_exit)
             self._announce_synced()
             self._release_hello()
         if name == REJOIN_TIMER:
@@ -209,20 +158,14 @@ class ReplicationMachine(EntryLog):
             self._acknowledge()
             if self._disk_saver.disk.has_pending_journal_records and not self.own_disk_problem:
                 self._outputs.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
-        if (
-            name == HELLO_TIMER
-            and self.phase is Phase.COLLECTING_HELLOS
-            and now < self._last_message_at + HELLO_DEADLINE_NS
-        ):
-            # The link is slow, but data is still arriving.
-            self._outputs.append(fx.SetTimer(name=HELLO_TIMER, at=self._last_message_at + HELLO_DEADLINE_NS))
-        elif name == HELLO_TIMER and self.phase is Phase.COLLECTING_HELLOS and self.view is not None:
-            missing_ids = tuple(i for i in self.view.members if i not in {h.node_id for h in self._hellos.values()})
-            hello_ids = [hello.node_id for hello in self._hellos.values()]
-            if missing_ids and hello_ids and min(hello_ids) == self.identity.node_id:
-                self._send(Proceed(view=self.view.id, without=missing_ids))
-            self._outputs.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
+        if name == HELLO_TIMER:
+            self._on_hello_timer(now)
         return self._take_outputs()
+
+    def _exit_for_disk(self, disk_exit: DiskExit) -> None:
+        self._outputs.append(disk_exit.report)
+        self._leave_and_rejoin(disk_exit.leave_cause)
+        self._outputs.append(disk_exit.stop)
 
     def _take_outputs(self) -> list[ManagerOutput]:
         """Queue the disk writes that are due, and return and clear the collected outputs."""
@@ -233,134 +176,10 @@ class ReplicationMachine(EntryLog):
         self._outputs.clear()
         return outputs
 
-    def _on_view_changed(self, view: group.View, now: int) -> None:
-        """Abandon the previous view, and send this node's hello if it is a member of the new one."""
-        self._abandon_view()
-        self.change_counter += 1
-        self.view = view
-        self.phase = Phase.COLLECTING_HELLOS
-        if self.identity.node_id not in view.members:
-            self.phase = Phase.NO_VIEW
-            return
-        self.refusal = None
-        self._is_hello_held = len(view.members) > 1 and self._erase_survivor_mark(now)
-        if not self._is_hello_held:
-            self._send_hello(view, now)
-
-    def _erase_survivor_mark(self, now: int) -> bool:
-        """Begin to erase the mark, and return whether it may still be on disk. A hello lets the peer go on alone."""
-        self._disk_saver.save_lone_starts(0, now)
-        return self._disk_saver.may_have_survivor_mark
-
-    def _release_hello(self) -> None:
-        """Send a held hello if the mark is erased, or if the disk has a problem and the peer will heed the mark."""
-        if not self._is_hello_held or self.view is None:
-            return
-        is_understood = len(self._hellos) == len(self.view.members) - 1 and not self._must_have_disk()
-        if not self._disk_saver.may_have_survivor_mark or (self.own_disk_problem and is_understood):
-            self._send_hello(self.view, self._now)
-
-    def _must_have_disk(self) -> bool:
-        """Return whether a promise is only assumed.
-
-        Such a promise follows uncommitted options, and only the stored record of a later view corrects it.
-        """
-        return self.has_assumed_promises()
-
-    def _send_hello(self, view: group.View, now: int) -> None:
-        keeps_mark = self._is_hello_held and self._disk_saver.may_have_survivor_mark
-        self._is_hello_held = False
-        is_blank = self.has_state and self.has_blank_status
-        admin_epoch, epoch, num_updates = cib_version_tuple(self.state.cib)
-        hello = Hello(
-            view=view.id,
-            node=self.identity.node,
-            node_id=self.identity.node_id,
-            boot_id=self.identity.boot_id,
-            incarnation=self.identity.incarnation,
-            feature_set=self.identity.feature_set,
-            promised=self.promised_epoch,
-            position=self.state.confirmed_position,
-            cib_version=(admin_epoch, epoch, num_updates - BLANK_STATUS_OFFSET if is_blank else num_updates),
-            config_digest=self.state.cib.config_digest(),
-            state_digest=self.state.digest(),
-            settings_digest=self.identity.settings_digest,
-            votes=self.electorate.votes.get(self.identity.node, 0),
-            voters=self.electorate.voters or (),
-            synced=self.has_state and (not self.is_outcast or self.is_running_services()),
-            dirty=self._disk_saver.dirty,
-            ever_quorate=self.has_seen_all_nodes,
-            dc=self.last_dc,
-            running=self._running_keys(),
-            status=self._own_status() if self.has_state or self._left_with_services else None,
-            fenced=self.state.fenced_boots,
-            majority=self.electorate.majority,
-            rules=RULES,
-            least_rules=OLDEST_RULES,
-            active=() if self.has_state else self.active_resources(),
-            promises=self.self_fence_promises,  # how soon each node has promised to self-fence, encoded
-            # true after a long time without quorum: another partition may have won an external tie-breaker's vote
-            may_be_overtaken=self.may_be_overtaken,
-            # no other partition can have won that vote during the first `continuity_ms` of the view
-            continuity_ms=self.continuity_ms,
-            keeps_survivor_mark=keeps_mark or msgspec.UNSET,
-            may_forget_lineage=self.state.position.lineage > self.stored_epoch or msgspec.UNSET,
-            lineage_ceiling=self.presentable_lineage if self.own_disk_problem else msgspec.UNSET,
-            unstored_expiries=self.unstored_expiries or msgspec.UNSET,
-            provisional_cib=provisional.build_offer(self.state),
-            minority_cib=provisional.build_minority_offer(self.state),
-            cores=self.identity.cores or msgspec.UNSET,
-            machine_kind=self.identity.machine_kind or msgspec.UNSET,
-            **self._hello_settings_fields(),
-        )
-        self._send(hello)
-        self._outputs.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
-
-    def _hello_settings_fields(self) -> dict[str, Any]:
-        """Return the fields of the hello that describe the cluster-wide settings.
-
-        `counts` has pairs of a node and its voting settings (see `core/quorum/file_comparison`).
-        """
-        if not self.uses_agreed_settings:
-            return {}
-        agreed = agreed_settings(self.state.cib)
-        settings = agreed or self.file_settings
-        own_voting_settings = ((self.identity.node, voting_settings(settings)),) if settings is not None else ()
-        if agreed is None:
-            other_voting_settings = (
-                tuple(
-                    pair
-                    for pair in self.voting_settings_by_node
-                    if pair[0] != self.identity.node and pair[1] != own_voting_settings[0][1]
-                )
-                if own_voting_settings
-                else ()
-            )
-            return {"settings_epoch": 0, "counts": (*own_voting_settings, *other_voting_settings)}
-        return {
-            "counts": own_voting_settings,
-            "settings_epoch": agreed.epoch,
-            "identity": agreed.cluster_id,
-            "file": b"" if (file := self.proposed_settings()) is None else file.text.encode(),
-            "electorates": self.electorate.voter_sets,
-        }
-
     @property
     def is_disk_full(self) -> bool:
         """Whether this node's disk is full or nearly full."""
         return self._disk_saver.disk.is_low_on_space
-
-    @property
-    def _left_with_services(self) -> bool:
-        """Whether the disk records that this node left the cluster in this boot with running services. No other node
-        may know that.
-        """
-        return self._disk_saver.is_holder(self.identity.node, self.identity.boot_id)
-
-    def _own_status(self) -> bytes | None:
-        """Return this node's `node_state` element, compressed, or None if it has none."""
-        node_state = status.node_state_bytes(self.state.cib, self.identity.node)
-        return None if node_state is None else zlib.compress(node_state, 1)
 
     def _on_engine_gone(self, event: group.EngineDied) -> None:
         self._abandon_view()
@@ -414,282 +233,3 @@ class ReplicationMachine(EntryLog):
                 pass
             case _:
                 self._on_entry(sender, message, is_own=is_own)
-
-    def _on_hello(self, sender: int, hello: Hello) -> None:
-        if hello.node_id != sender or self.view is None:
-            return
-        if self.phase is not Phase.COLLECTING_HELLOS or sender in self._excluded_ids:
-            if sender == self.identity.node_id:
-                self._leave_and_rejoin("the view started without this node: its hello came too late")
-            return
-        is_agreed = hello.settings_epoch > 0 or agreed_settings(self.state.cib) is not None
-        if hello.settings_digest != self.identity.settings_digest and not is_agreed:
-            self._outputs.append(fx.Report(severity="error", code="settings-differ", fields={"node": hello.node}))
-        self._hellos[hello.node] = hello
-        self._release_hello()
-        self._plan_if_hellos_complete()
-
-    def _on_proceed(self, message: Proceed) -> None:
-        """Continue without the members whose hello is overdue. If this node is one of them, leave and join again."""
-        if self.phase is not Phase.COLLECTING_HELLOS:
-            return
-        hello_ids = {hello.node_id for hello in self._hellos.values()}
-        self._excluded_ids = frozenset(message.without) - hello_ids
-        if self.identity.node_id in self._excluded_ids:
-            self._leave_and_rejoin("the view started without this node: its hello came too late")
-            return
-        self._plan_if_hellos_complete()
-
-    def _plan_if_hellos_complete(self) -> None:
-        """Once all hellos are in, plan the synchronization, and send or await the snapshot if one is needed."""
-        assert self.view is not None
-        accounted_ids = {hello.node_id for hello in self._hellos.values()} | self._excluded_ids
-        if not set(self.view.members) <= accounted_ids:
-            return
-        self._outputs.append(fx.CancelTimer(name=HELLO_TIMER))
-        if self._exclude_foreign_members() or self._refuse_outdated_members():
-            return
-        plan = self._plan = make_plan(self._hellos, self.outdated_hellos.values())
-        self.epoch = plan.epoch
-        self.voting_settings_by_node = collect_voting_settings(self._hellos)
-        self.any_member_has_seen_all_nodes = self._has_all_voters() or any(
-            hello.ever_quorate for hello in self._hellos.values()
-        )
-        resume_marks(self.state.cib)
-        own_name = self.identity.node
-        if own_name in (plan.source, plan.configuration_source) and plan.needs_snapshot:
-            self._send(
-                Snapshot(
-                    view=self.view.id,
-                    epoch=plan.epoch,
-                    position=self.state.position,
-                    state=zlib.compress(self.state.encode(), 1),
-                )
-            )
-        if own_name in plan.needs_snapshot:
-            self.phase = Phase.AWAITING_SNAPSHOT
-        else:
-            self._accept_provisional_changes(self.state, plan)
-            self._start_view_from(self.state)
-
-    def _accept_provisional_changes(self, source_state: ReplicatedState, plan: SyncPlan) -> None:
-        if plan.needs_snapshot:
-            self._outputs += provisional.accept_offers(source_state, self._hellos.values(), plan)
-
-    def _exclude_foreign_members(self) -> bool:
-        """Exclude the members with another cluster's state. Return whether this node itself is excluded.
-
-        This node is excluded (an "outcast") if its state belongs to another cluster than that of the other members. An
-        outcast that is alone in the view remains an outcast.
-        """
-        assert self.view is not None
-        self.foreign_members = {name: self._hellos[name] for name in foreign_members(self._hellos)}
-        for name in self.foreign_members:
-            self._outputs.append(fx.Report(severity="critical", code="foreign-state", fields={"node": name}))
-        if self.identity.node in self.foreign_members or (self.is_outcast and len(self._hellos) == 1):
-            self.is_outcast = True
-            self.change_counter += 1
-            self.phase = Phase.NO_VIEW
-            return True
-        self._exclude(self.foreign_members)
-        return False
-
-    def _refuse_outdated_members(self) -> bool:
-        """Keep apart from the members below the floor (`floor`). Return whether that keeps this node out of the view."""
-        node, reported_hellos = self.identity.node, self.outdated_hellos
-        self.outdated_hellos = outdated_members(self._hellos)
-        if not self.outdated_hellos:
-            return False
-        for name in sorted(self.outdated_hellos.keys() - reported_hellos.keys()):
-            fields = {"node": name, "text": in_words(describe_refusal(name))}
-            self._outputs.append(fx.Report(severity="critical", code="release-too-old", fields=fields))
-        self.refusal = choose_refusal(self._hellos, node)
-        if self.refusal is Refusal.EXCLUDE:
-            self._exclude(self.outdated_hellos)
-            return False
-        self.phase = Phase.NO_VIEW
-        self.change_counter += 1
-        if self.refusal is Refusal.WITHDRAW:
-            self._send(entries.ShutdownDone(node=node))
-            return True
-        source = make_plan(self._hellos).source
-        self._outputs += self_fence_effects(self.state, node, self.identity.boot_id, self._hellos, source)
-        if self.refusal is Refusal.GIVE_UP:
-            self._leave_outdated_members(will_rejoin=True)
-        return True
-
-    def _leave_outdated_members(self, *, will_rejoin: bool) -> None:
-        self._abandon_view()
-        self.view = None
-        self._outputs.append(fx.ToEngine(request=group.LeaveRequest()))
-        if will_rejoin:
-            self._outputs.append(fx.SetTimer(name=REJOIN_TIMER, at=self._now + REJOIN_NS))
-
-    def _idle_excluded_nodes(self) -> tuple[str, ...]:
-        """Return the excluded members that run nothing, and therefore need no fencing."""
-        return (
-            *(name for name, hello in sorted(self.foreign_members.items()) if not hello.synced),
-            *(
-                name
-                for name, hello in self.outdated_hellos.items()
-                # A node that was lost with services is fenced, so that they can fail over.
-                if is_idle(hello) and not possibly_active_resources(self.state.cib, name)
-            ),
-        )
-
-    def _exclude(self, members: Mapping[str, Hello]) -> None:
-        self._excluded_ids |= {hello.node_id for hello in members.values()}
-        self._hellos = {name: hello for name, hello in self._hellos.items() if name not in members}
-
-    def _has_all_voters(self) -> bool:
-        """Return whether every voter has sent a hello."""
-        return all(name in self._hellos for name in self.electorate.votes)
-
-    def _on_snapshot(self, sender: int, message: Snapshot) -> None:
-        """Adopt the source's state. This node's own configuration is first saved as a fork if it has changes that would
-        be lost.
-        """
-        if self.phase is not Phase.AWAITING_SNAPSHOT or self._plan is None or message.epoch != self.epoch:
-            return
-        try:
-            data = zlib.decompress(message.state)
-            state = ReplicatedState.decode(data, message.position)
-        except (zlib.error, msgspec.MsgspecError, ValueError, CibError) as error:
-            self._outputs.append(
-                fx.Report(
-                    severity="critical", code="bad-snapshot", fields={"source": self._plan.source, "error": str(error)}
-                )
-            )
-            self._leave_and_rejoin("the snapshot is damaged")
-            return
-        source = self._plan.configuration_source
-        if self._plan.other_configuration_source:
-            self._snapshots[sender] = state
-            if len(self._snapshots) < 2:
-                return
-            state = self._snapshots.pop(self._hellos[self._plan.source].node_id)
-            state.adopt_configuration(self._snapshots.pop(self._hellos[source].node_id))
-        self._accept_provisional_changes(state, self._plan)
-        self._outputs += fork_effects(self.state, state, dirty=self._disk_saver.dirty, source=source)
-        self.state.adopt(state)
-        self._disk_saver.dirty &= source == self.identity.node
-        self._start_view_from(self.state)
-
-    def _start_view_from(self, state: ReplicatedState) -> None:
-        """Establish the view's starting state, begin to write it to disk, and apply the buffered messages."""
-        assert self.view is not None and self._plan is not None
-        self.change_counter += 1
-        self._outputs += self_fence_effects(
-            state, self.identity.node, self.identity.boot_id, self._hellos, self._plan.source
-        )
-        idle_nodes = self._idle_excluded_nodes()
-        establish_view_state(state, self._plan, self.view, self._decompressed_hellos(), self.identity.nodes, idle_nodes)
-        self.has_state, self.has_blank_status = True, has_blank_status(self._hellos[self._plan.source])
-        self._agreed_settings = agreed_settings(state.cib)
-        self._disk_saver.promised_epoch = self.epoch
-        self._starting_state_write_key = self._disk_saver.save_starting_state(
-            self._now, entries_follow=bool(self._buffer)
-        )
-        self.phase = Phase.SAVING
-        buffered_messages, self._buffer = self._buffer, []
-        for sender, message in buffered_messages:
-            if isinstance(message, Synced):
-                self._apply_synced(message)
-            else:
-                self._apply(sender, message, is_own=False)
-        self._announce_synced()
-
-    def _decompressed_hellos(self) -> dict[str, Hello]:
-        """Return the hellos with their `status` decompressed. A damaged one becomes None."""
-        hellos: dict[str, Hello] = {}
-        for name, hello in self._hellos.items():
-            if hello.status is not None:
-                try:
-                    text: bytes | None = zlib.decompress(hello.status)
-                except zlib.error:
-                    text = None
-                hello = msgspec.structs.replace(hello, status=text)
-            hellos[name] = hello
-        return hellos
-
-    def _announce_synced(self) -> None:
-        """Announce that this node has the view's starting state, once that is on disk or the disk has a problem.
-        Announce it again when the problem changes.
-        """
-        problem, key = self._disk_saver.disk.problem, self._starting_state_write_key
-        if key is None:
-            is_due = problem != self._announced_disk_problem
-        else:
-            is_due = bool(problem) or not self._disk_saver.disk.is_in_flight(key)
-        if not is_due or self.plan is None or (problem and self._must_have_disk()):
-            return
-        assert self.view is not None
-        self._starting_state_write_key, self._announced_disk_problem = None, problem
-        if not problem:
-            self.stored_epoch = self.epoch
-        digest = hashlib.md5(self.state.cib.config_digest().encode(), usedforsecurity=False).hexdigest()
-        self._send(
-            Synced(
-                view=self.view.id,
-                epoch=self.epoch,
-                node=self.identity.node,
-                digest=digest,
-                disk_problem=problem or msgspec.UNSET,
-            )
-        )
-
-    def _on_member_synced(self, message: Synced) -> None:
-        hello = self._hellos.get(message.node)
-        if hello is None or message.epoch != self.epoch or self._plan is None:
-            return
-        # buffer the message, to keep its place in the order until the snapshot arrives
-        if self.phase is Phase.AWAITING_SNAPSHOT:
-            self._buffer.append((hello.node_id, message))
-            return
-        self._apply_synced(message)
-
-    def _apply_synced(self, message: Synced) -> None:
-        """Record a member's report, and check whether the view can now change the configuration and choose a DC."""
-        self.change_counter += 1
-        self._note_disk_problem(message)
-        if message.node not in self._synced:
-            self._mark_synced(message.node)
-        if self.phase is Phase.SYNCED and self.marked_survivors <= {self.identity.node}:
-            # all nodes are present, or a member has seen them all
-            self.has_seen_all_nodes = self.has_seen_all_nodes or self.any_member_has_seen_all_nodes
-        self._maybe_become_writable()
-        self._maybe_pick_dc()
-        if self.disk_problems:
-            self._commit_ready_entries()
-        if self.phase is Phase.SYNCED:
-            self._send_queued()
-            self._acknowledge()
-
-    def _note_disk_problem(self, message: Synced) -> None:
-        if message.disk_problem is msgspec.UNSET:
-            self.disk_problems.pop(message.node, None)
-            self.unstored_members.discard(message.node)
-        else:
-            self.disk_problems[message.node] = message.disk_problem
-            if message.node not in self._synced:
-                self.unstored_members.add(message.node)
-
-    def _mark_synced(self, name: str) -> None:
-        """Mark a member as synced and online."""
-        self._synced[name] = self._hellos[name]
-        self.state.record(name).presence = Presence.ONLINE
-        rules.write_node_state(self.state, name)
-        rules.increment_num_updates(self.state)
-        if name == self.identity.node:
-            self.phase = Phase.SYNCED
-
-    def _exit_if_disk_hangs(self, now: int) -> None:
-        """Leave the view and exit if the disk is stalled and this node cannot stay without it."""
-        disk = self._disk_saver.disk
-        if disk.is_suspended and disk.lag_ns(now) >= DISK_DEADLINE_NS and self._must_have_disk():
-            hang_seconds = disk.lag_ns(now) // SECOND
-            self._outputs.append(
-                fx.Report(severity="critical", code="storage-hangs", fields={"after_s": str(hang_seconds)})
-            )
-            self._leave_and_rejoin(f"the disk has not answered for {hang_seconds} s")
-            self._outputs.append(fx.StopNode(mode="exit", cause=f"storage: no answer for {hang_seconds} s"))

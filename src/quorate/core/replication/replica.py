@@ -1,6 +1,6 @@
 """The base class of a *replica*, a node's copy of the cluster state that the replicated log keeps equal on all members.
 
-The replica is part of the manager. `entry_log` and `machine` extend this class. It holds the attributes that they
+The replica is part of the manager. `entry_log`, `view_change` and `machine` extend this class. It holds the attributes that they
 share, and decides whether the configuration may change, which node is DC, and when this node must leave the group and
 resynchronize.
 
@@ -34,6 +34,7 @@ from quorate.model.entries import Hello, Message, Position, Synced
 from quorate.model.settings.agreed import AgreedSettings, agreed_settings
 from quorate.model.state.disk_problems import is_unusable
 
+from .batches import RequestBatches
 from .commits import AckScheduler, CommitTracker
 from .establish import SyncPlan, pick_dc
 from .floor import Refusal
@@ -68,7 +69,7 @@ class ReplicaIdentity(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Replica:
-    """The state and helpers that the two jobs of a replica share: starting a view (`machine`), and applying and
+    """The state and helpers that the two jobs of a replica share: starting a view (`view_change`), and applying and
     committing its entries (`entry_log`).
     """
 
@@ -128,8 +129,7 @@ class Replica:
         self.has_blank_status = True  # See `establish.BLANK_STATUS_OFFSET`.
         self._snapshots: dict[int, ReplicatedState] = {}  # By sender, until all that the plan names have arrived.
         self._is_hello_held = False  # This node's hello waits until its disk no longer marks it as the last survivor.
-        self._is_holding_batch = False  # The queued entries are requests for actions that wait for a commit.
-        self._batch_sent_at = 0
+        self._batches = RequestBatches()
         self.incident_shares: list[entries.IncidentsShared] = []  # The incident record takes them from here.
         self._hellos: dict[str, Hello] = {}
         self._excluded_ids: frozenset[int] = frozenset()  # The ids of members that the view started without.
@@ -439,7 +439,7 @@ class Replica:
         if self.dc is not None:
             self.last_dc = self.dc
         self.dc = None
-        self.may_commit_config = self._is_lineage_due = self._is_hello_held = self._is_holding_batch = False
+        self.may_commit_config = self._is_lineage_due = self._is_hello_held = self._batches.is_holding = False
         self._hellos = {}
         self.incident_shares = []
         self.foreign_members = {}
@@ -471,6 +471,6 @@ class Replica:
         self._outbox.send(self.view.id, message)
 
     def _send_queued(self) -> None:
-        self._is_holding_batch = False
+        self._batches.is_holding = False
         if self.is_synced and self.view is not None:
             self._outbox.send_queued(self.view.id, self._now)

@@ -10,9 +10,9 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.commits import ACK_TIMER
-from quorate.core.replication.machine import HELLO_TIMER
 from quorate.core.replication.refuted import refuted_devices
 from quorate.core.replication.replica import Phase
+from quorate.core.replication.view_change import HELLO_TIMER
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.engine import group
