@@ -284,6 +284,7 @@ EXEMPT: dict[str, str] = {
     "tools.report.recordings:_decode_events": "It passes the bytes to `decode_recording`, and the frames to their decoder.",
     "tools.confinement.problems:_decode_field": "`parse_denials` calls it.",
     "migration.old_cluster:_parse_cib": _CIB,
+    "migration.small_files:decode_file": "It passes the bytes on to `model.files.saved_text:decode_text`.",
     **_each("tools.command_line.options", "_Parser._parse_long _Parser._parse_short", _ARGUMENTS),
     "tools.pacemaker_commands.crm_error:_parse_codes": _ARGUMENTS,
     "tools.pacemaker_commands.crm_ticket:parse_update": _ARGUMENTS,
