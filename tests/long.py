@@ -62,7 +62,7 @@ LONG = {
     "unit/model/words/test_words.py": "every_code_has_a_text|gets_the_fields",
     "unit/peer_requests/test_console_socket.py": "permits_each_action",
     "unit/repository/test_package_content.py": "manual_is_there_once",
-    "unit/repository/test_public_names.py": "removal_of_each_kind",
+    "unit/repository/test_public_names.py": "removal_of_each_kind|every_public_name",
     "unit/repository/test_python_starts.py": "no_code_from_the_current",
     "unit/store/etcd/test_etcd_interface.py": ALL,
     "unit/supervisor/test_preloading.py": ALL,
