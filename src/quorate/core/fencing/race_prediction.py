@@ -29,7 +29,7 @@ def longest_random_ms(times: RaceTimes) -> int:
 
 
 def predict_race(
-    state: ReplicatedState, nodes: tuple[str, ...], options: ClusterOptions, token_ms: int, _tracker: object = None
+    state: ReplicatedState, nodes: tuple[str, ...], options: ClusterOptions, token_ms: int
 ) -> FenceRacePrediction | None:
     """Return when each of two nodes would send its first command, or None unless each has a device for the other."""
     times = read_race_times(state.cib, options, token_ms, nodes)

@@ -22,7 +22,6 @@ from quorate.model.self_fencing.promises import FeederReport
 
 from .configuration import ManagerConfiguration
 from .optional_parts import OptionalParts
-from .outputs import OutputCollector as OutputCollector
 
 _Replica = TypeVar("_Replica", bound=ReplicaView, covariant=True)
 

@@ -467,16 +467,6 @@ class Manager:
     def _predict_recovery(self, monitor: entries.ActionRequest) -> RecoveryKind:
         return predict_recovery(self._cluster.state.cib, monitor)
 
-    def _supports_bursts(self) -> bool:
-        return True
-
-    def _supports_watches(self) -> bool:
-        return True
-
-    def _outdated_members(self) -> tuple[str, ...]:
-        """Return the members whose release does not support remote nodes."""
-        return ()
-
     def _epoch(self) -> int:
         return self._cluster.log.epoch
 

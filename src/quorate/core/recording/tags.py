@@ -149,6 +149,7 @@ from quorate.core.manager import (
 from quorate.core.manager import incident_facts as manager_incident_facts
 from quorate.core.manager import incidents as manager_incidents
 from quorate.core.manager import machine as manager_machine
+from quorate.core.manager import outputs as manager_outputs
 from quorate.core.manager.clients import (
     dlm_requests,
     fence_requests,
@@ -170,7 +171,19 @@ from quorate.core.promises import table as promise_table
 from quorate.core.promises import times as promise_times
 from quorate.core.quorum import conditions, rights
 from quorate.core.remotes import hosts, offline
-from quorate.core.replication import commits, disk_writes, establish, notices, outbox, replica, saving, state, unsaved
+from quorate.core.replication import (
+    batches,
+    commits,
+    disk_writes,
+    establish,
+    floor,
+    notices,
+    outbox,
+    replica,
+    saving,
+    state,
+    unsaved,
+)
 from quorate.core.replication import machine as replication_machine
 from quorate.model import (
     alerts,
@@ -498,7 +511,7 @@ CLASSES: dict[str, type] = {
     "options": model_update.UpdateOptions,
     "outbox": outbox.Outbox,
     "optional-parts": optional_parts.OptionalParts,
-    "outputs": cluster.OutputCollector,
+    "outputs": manager_outputs.OutputCollector,
     "client-nic-evidence": own_carrier.Evidence,
     "nic": ev.Nic,
     "own-carrier": own_carrier.OwnCarrier,
@@ -557,6 +570,7 @@ CLASSES: dict[str, type] = {
     "recorded": remote.Recorded,
     "recurring": executor_queue.RecurringMonitor,
     "recurring-monitors": monitors.RecurringMonitors,
+    "refusal": floor.Refusal,
     "registered-devices": executor_devices.RegisteredDevices,
     "rejoin-wait": rejoin.RejoinWait,
     "remote": hosts.RemoteConnection,
@@ -572,6 +586,7 @@ CLASSES: dict[str, type] = {
     "replication": replication_machine.ReplicationMachine,
     "reply": protocol.Reply,
     "report": fx.Report,
+    "request-batches": batches.RequestBatches,
     "requests": clients_requests.ClientRequestHandler,
     "resource-fail": protocol.ResourceFail,
     "resource-queue": executor_queue.ResourceQueue,
@@ -727,9 +742,6 @@ METHODS: dict[str, Callable[..., object]] = {
     "manager.epoch": manager_machine.Manager._epoch,
     "manager.only-tells": manager_machine.Manager._only_reports_slowness,
     "manager.predict-recovery": manager_machine.Manager._predict_recovery,
-    "manager.bursts": manager_machine.Manager._supports_bursts,
-    "manager.watches": manager_machine.Manager._supports_watches,
-    "manager.outdated": manager_machine.Manager._outdated_members,
     "manager.proposal": manager_machine.Manager._proposal,
     "manager.running": manager_machine.Manager._running_keys,
     "manager.serves": manager_machine.Manager._has_services,

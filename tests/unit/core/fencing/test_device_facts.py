@@ -268,15 +268,14 @@ def test_a_list_may_have_any_of_pacemakers_separators(output: str) -> None:
 
 
 @pytest.mark.parametrize("resources", [listed("f", "brocade"), listed("f", provides=True)], ids=["agent", "provides"])
-@pytest.mark.parametrize("rules", [entries.FABRIC_FENCES - 1, entries.FABRIC_FENCES])
-def test_a_running_node_does_not_discredit_a_fabric_device(resources: str, rules: int) -> None:
+def test_a_running_node_does_not_discredit_a_fabric_device(resources: str) -> None:
     rig = AgentsRig(resources)
     want(rig)
     rig.agent_exits()
     assert self_fence_effects(rig.state, "n3", "boot-n3", {}, "n1")[0].code == "fenced-from-storage"
-    refute_fencing(rig.state, "n3", "boot-n3", rules)
+    refute_fencing(rig.state, "n3", "boot-n3")
     (fence,) = rig.state.fences.values()
-    assert is_refuted(fence.result) == (rules < entries.FABRIC_FENCES), "the state must equal that of older members"
+    assert not is_refuted(fence.result)
     assert refuted_devices(rig.state) == {}
 
 

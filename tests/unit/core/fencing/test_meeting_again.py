@@ -4,8 +4,6 @@ so all members must know of it.
 
 from __future__ import annotations
 
-import pytest
-
 from quorate.core.lost_nodes.outlook import HoldReason
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
@@ -61,15 +59,8 @@ def test_a_command_that_was_not_sent_yet_is_dropped() -> None:
     assert commands(rig) == [] and len(requests(rig)) == 1 and rig.fencer.unfinished_requests() == ()
 
 
-@pytest.mark.parametrize("rules", [entries.ORDERS_END, entries.REFUTED_FENCINGS])
-def test_a_target_that_boots_before_the_agent_has_exited_was_fenced(
-    monkeypatch: pytest.MonkeyPatch, rules: int
-) -> None:
-    """This happens with a BMC that needs 15 s for each step. The history records a success and its time.
-
-    Members of an older release close the request at once, and the logs of all members must stay identical.
-    """
-    monkeypatch.setattr(entries, "RULES", rules)
+def test_a_target_that_boots_before_the_agent_has_exited_was_fenced() -> None:
+    """This happens with a BMC that needs 15 s for each step. The history records a success and its time."""
     bus = Bus(3)
     bus.members["n1"].replica._running_keys = lambda: ("fence:r1",)  # type: ignore[attr-defined]
     bus.views(bus.names)
@@ -80,9 +71,6 @@ def test_a_target_that_boots_before_the_agent_has_exited_was_fenced(
     bus.boot("n3", 3, incarnation=2)
     bus.views(bus.names)
     fences = [bus.members[name].replica.state.fences["r1"] for name in bus.names]
-    if rules < entries.ORDERS_END:
-        assert all(fence.result is not None and fence.result.is_obsolete for fence in fences)
-        return
     assert all(fence.is_open for fence in fences)
     result = entries.FenceResult(
         id="r1",
