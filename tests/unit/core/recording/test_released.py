@@ -25,6 +25,8 @@ RELEASED = msgspec.json.decode(
 IN_RACE = "pause after a failed fencing"
 NEW_REPORT = "report notice promise-changed"
 RENEWAL = "arbiter office renew"  # A grant that backs a promise is renewed more often, so at different events.
+# The old members now get today's rules. These write other changes and marks, so hellos and answers come at other events.
+BOOKKEEPING = ("submit change", "submit hello", "submit synced", "Answer")
 # Where this release deliberately decides differently: the wait, the number of the event, and the decision.
 CHANGED = {
     # With Corosync, a manager sends itself a message to get its renewal.
@@ -37,21 +39,18 @@ CHANGED = {
     **{("head start", number): [] for number in (0, 1)},
     # The agent that still waits for its device is killed when the node has rejoined (`core/fencing/withdrawal`).
     ("rejoin", 26): ["report notice fencing-withdrawn", "KillAgent", *RELEASED["rejoin"][26]],
-    # A change that waits for an operator, or for a fencing that has failed, is refused at once (`fencing_repairs`).
-    ("takeover delay", 70): ["Answer", "Answer"],
-    **{("takeover delay", number): ["Answer"] for number in (75, 102, 105, 119)},
 }
 
 
 def _without_revised_reports(decisions: list[str]) -> list[str]:
-    """Return the decisions without the log lines that have been revised, and with the former priorities."""
+    """Return the decisions without the bookkeeping and the revised log lines, and with the former priorities."""
     revised_codes = (" action-done", " action-failed", " resource-found", " configuration-changed", " dc")
     return [
         decision.replace("notice transition-begun", "info transition-begun").replace(
             "debug dc-active", "notice dc-active"
         )
         for decision in decisions
-        if not (decision.startswith("report ") and decision.endswith(revised_codes))
+        if decision not in BOOKKEEPING and not (decision.startswith("report ") and decision.endswith(revised_codes))
     ]
 
 
