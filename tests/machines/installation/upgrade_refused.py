@@ -11,6 +11,14 @@ from .upgrade_case import DOWNGRADE, FIRST, INSTALL, LAST_PACKAGE, RELEASES, SEC
 from .upgrade_fenced import FencedUpgrade
 
 _RUNNING_COMMAND = "/run/quorate/commands/quorate"  # It belongs to the build that the node runs.
+_ADD_CALLING_AGENT = """
+cat >/usr/lib/ocf/resource.d/test/calling <<'END'
+#!/bin/sh
+case $1 in start | stop | monitor) crm_node --name && crm_attribute --lifetime reboot --name called --update "$1" || exit 1 ;; esac
+exec /usr/lib/ocf/resource.d/heartbeat/Dummy "$@"
+END
+chmod 755 /usr/lib/ocf/resource.d/test/calling
+"""
 
 
 class StoppedUpgrade(FencedUpgrade):
@@ -73,15 +81,17 @@ class UpgradeInTwoSteps(_RefusalCase):
 
     def _expect_recovery(self, node: str) -> None:
         """Check that the old processes still monitor, restart and stop a service whose agent calls commands."""
+        self._pair.run_on(CONTROLLERS, _ADD_CALLING_AGENT)
         self._run(
             node,
             "crm --wait configure load update - <<END\n"
-            "primitive watched ocf:pacemaker:attribute params state=/run/watched op monitor interval=2s\n"
+            "primitive watched ocf:test:calling params state=/run/watched op monitor interval=2s\n"
             f"location watched-home watched inf: {node}\nEND",
         )
         self._run(node, "rm /run/watched")
         self._wait_for(node, "ls /run", "watched")
         self._run(node, "crm --wait resource stop watched && [ ! -e /run/watched ]")
+        self._run(node, "crm_attribute --lifetime reboot --name called --query", "value=stop")
         self._run(node, "crm --wait resource cleanup watched && crm --wait configure delete watched-home watched")
         self._pair.say(f"{node} has recovered and stopped a service")
 
