@@ -15,6 +15,7 @@ from quorate.lab.stacks.stack import FENCE_AGENT, ClusterStack
 from quorate.model.settings.corosync import format_timeout_lines
 
 from . import ROOT
+from .corosync_conf import TO_FILE, format_corosync_conf
 
 # The commands that the benchmarks time or depend on. quorate has commands of the same names.
 COMMANDS = ("cibadmin", "crm_mon", "crm_resource", "crm_simulate")
@@ -55,7 +56,7 @@ class PeerStack(ClusterStack):
 
         With a token of 1 s and Corosync's defaults, three nodes declare a loss after 3.6 s.
         """
-        return [f"  token: {token_ms}"]
+        return [f"token: {token_ms}"]
 
     def plan(
         self,
@@ -68,19 +69,16 @@ class PeerStack(ClusterStack):
         two_node: bool = False,
         observe: Sequence[str] = (),
         files: dict[str, tuple[str, int]] | None = None,
+        qdevice_host: str = "",
     ) -> LabPlan:
         empty = LabPlan(nodes=tuple(nodes), networks=tuple(networks))
-        node_list = ""
-        for number, node in enumerate(nodes, 1):
-            rings = "".join(f"    ring{k}_addr: {empty.address(node, n)}\n" for k, n in enumerate(heartbeat_networks))
-            node_list += f"  node {{\n    name: {node}\n    nodeid: {number}\n{rings}  }}\n"
-        timers = "".join(f"{line}\n" for line in self.timer_lines(token_ms))
-        conf = (
-            f"totem {{\n  version: 2\n  cluster_name: bench\n  transport: knet\n{timers}"
-            "  crypto_cipher: aes256\n  crypto_hash: sha256\n}\n"
-            f"nodelist {{\n{node_list}}}\n"
-            f"quorum {{\n  provider: corosync_votequorum\n{'  two_node: 1' if two_node else ''}\n}}\n"
-            "logging {\n  to_logfile: yes\n  logfile: /var/log/corosync/corosync.log\n  to_syslog: no\n  timestamp: hires\n}\n"
+        conf = format_corosync_conf(
+            "bench",
+            {node: [empty.address(node, network) for network in heartbeat_networks] for node in nodes},
+            timers=[line.strip() for line in self.timer_lines(token_ms)],
+            two_node=two_node,
+            qdevice_host=qdevice_host,
+            logging=TO_FILE,
         )
         boot = "corosync -f & until corosync-cfgtool -s >/dev/null 2>&1; do sleep 0.05; done; exec pacemakerd -f"
         return LabPlan(

@@ -10,6 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from tests.machines.grids.cell import BaseCell
+
 # Where a service answers: on the node where it ran before the round, on the other one, or nowhere.
 Place = Literal["same", "other", "nowhere"]
 MONITOR_SECONDS = 50  # With shorter intervals, the agents would use up a machine's only CPU.
@@ -62,7 +64,7 @@ class Event:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Cell:
+class Cell(BaseCell):
     table: str
     service: Service
     condition: Condition
@@ -73,9 +75,9 @@ class Cell:
     def name(self) -> str:
         return f"{self.table}.{self.event.name}.{self.service.name}.{self.condition.name}"
 
-    def matches(self, pattern: str) -> bool:
-        """Return whether the cell has all words of a pattern such as `drbd.standby`."""
-        return set(pattern.split(".")) <= {*self.name.split("."), *(("quick",) if self.is_quick else ())}
+    @property
+    def tags(self) -> tuple[str, ...]:
+        return ("quick",) if self.is_quick else ()
 
     @property
     def right_places(self) -> tuple[Place, ...]:

@@ -1,16 +1,12 @@
-"""play.py STACK TABLE IMAGE CPU LOGS MINUTES ROUND...: play rounds of a table, and write each cell's outcome beside LOGS."""
+"""Play one round of a table."""
 
 from __future__ import annotations
 
 import json
-import signal
-import sys
-from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from tests.machines import grids
 from tests.machines.storage.machines import CONTROLLERS, Trouble
 from tests.machines.vms.lab import now
 
@@ -67,8 +63,8 @@ def play_event(site: DiskSite, round_: Round, logs: Path) -> dict[str, Outcome]:
     }
 
 
-def play_round(site: DiskSite, round_: Round, logs: Path) -> bool:
-    """Write the outcomes of a round, and return whether the site is fit for another one."""
+def play_round(site: DiskSite, round_: Round, logs: Path) -> list[tuple[Cell, Outcome]]:
+    """Play a round, repair the site, and return the outcomes."""
     cells, began = site.table.cells_of(round_), now()
     outcomes = play_event(site, round_, logs)
     site.say(f"repair after {', '.join(format_outcome(cell, outcomes[cell.service.name], cells) for cell in cells)}")
@@ -89,32 +85,4 @@ def play_round(site: DiskSite, round_: Round, logs: Path) -> bool:
             lost_writes=0 if name in down_names else site.count_lost_writes(cell.service),
             is_ban_left=name in banned_names,
         )
-        _write_outcome(logs.parent, cell, outcomes[name], cells)
-    return not (down_names or doubled_devices or any(outcome.lost_writes for outcome in outcomes.values()))
-
-
-def _write_outcome(results: Path, cell: Cell, outcome: Outcome, cells: Sequence[Cell]) -> None:
-    (results / cell.name).mkdir(exist_ok=True)
-    grids.write_outcome(results / cell.name, outcome)
-    print(f"{results.name} {cell.name}: {format_outcome(cell, outcome, cells)}", flush=True)
-
-
-def main(stack: str, table_name: str, image: str, cpu: str, log_directory: str, minutes: str, *numbers: str) -> None:
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The machines are then removed.
-    table, logs, deadline = TABLES[table_name], Path(log_directory), now() + 60 * float(minutes)
-    rounds = [table.rounds[int(number)] for number in numbers]
-    while rounds and now() < deadline:
-        site = DiskSite(table, stack, Path(image), int(cpu))
-        try:
-            site.set_up()
-            while play_round(site, rounds.pop(0), logs) and rounds and now() < deadline:
-                site.gather_services()
-        finally:
-            try:
-                site.save_journals(logs)
-            finally:
-                site.close()
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+    return [(cell, outcomes[cell.service.name]) for cell in cells]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
@@ -30,6 +30,11 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     lost_writes: int = 0
     is_ban_left: bool = False
     diagnosis: Diagnosis | None = None
+
+    @property
+    def spoils_site(self) -> bool:
+        """The next round needs new machines."""
+        return not self.has_recovered or self.had_two_owners or self.lost_writes > 0
 
 
 def list_faults(cell: Cell, outcome: Outcome, round_cells: Sequence[Cell]) -> list[str]:
@@ -66,22 +71,5 @@ def list_failures(cell: Cell, ours: Outcome | None, theirs: Outcome | None, roun
     return [fault for fault in list_faults(cell, ours, round_cells) if fault not in shared_faults]
 
 
-def format_outcome(cell: Cell, outcome: Outcome | None, round_cells: Sequence[Cell]) -> str:
-    if outcome is None:
-        return "-"
+def format_outcome(cell: Cell, outcome: Outcome, round_cells: Sequence[Cell]) -> str:
     return " ".join([f"{outcome.place}, {outcome.pause_s:.0f} s", *list_faults(cell, outcome, round_cells)])
-
-
-def format_verdict(
-    rounds: Sequence[Sequence[Cell]], ours: Mapping[str, Outcome], theirs: Mapping[str, Outcome]
-) -> tuple[str, int]:
-    """Return the table, and the number of cells that have failed."""
-    lines, failed_count = [f"{'place, longest pause and faults':48} {'Pacemaker':36} quorate"], 0
-    for cells in rounds:
-        for cell in cells:
-            our, their = ours.get(cell.name), theirs.get(cell.name)
-            failures = list_failures(cell, our, their, cells)
-            failed_count += bool(failures)
-            line = f"{cell.name:48} {format_outcome(cell, their, cells):36} {format_outcome(cell, our, cells)}"
-            lines.append(f"{line}  FAILED: {' '.join(failures)}" if failures else line)
-    return "\n".join([*lines, f"{failed_count} of {sum(map(len, rounds))} cells have failed."]), failed_count

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
+from tests.machines.grids.cell import BaseCell
+
 State = Literal["running", "off", "paused", "saved", "moved", "unknown", "deleted"]
 Fault = Literal["silence", "split", "failed-stop", "operator", "switch", "cables", "name-server", "arbiter-name"]
 
@@ -103,7 +105,7 @@ _TABLE: dict[str, dict[Fault, tuple[State, ...]]] = {
 
 
 @dataclass(frozen=True, kw_only=True)
-class Cell:
+class Cell(BaseCell):
     kind: str  # a key of DEVICES
     state: State
     fault: Fault
@@ -121,9 +123,13 @@ class Cell:
     def has_arbiter(self) -> bool:
         return self.fault in ("name-server", "arbiter-name")
 
-    def matches(self, pattern: str) -> bool:
-        """Return whether each word of a pattern like `libvirt.saved` describes this cell."""
-        return set(pattern.split(".")) <= {self.kind, self.state, self.fault, self.engine, self.device.machines}
+    @property
+    def tags(self) -> tuple[str, ...]:
+        return (self.engine, self.device.machines)
+
+    @property
+    def label(self) -> str:
+        return f"{self.name} ({self.engine})"
 
 
 def _list_cells() -> list[Cell]:

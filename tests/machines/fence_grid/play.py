@@ -1,11 +1,9 @@
-"""Run one cell on one stack, and judge it from outside: `python -m tests.machines.fence_grid.play CELL DIRECTORY [CHECKOUT]`."""
+"""Run one cell on one stack, and judge it from outside."""
 
 from __future__ import annotations
 
 import contextlib
-import signal
 import subprocess
-import sys
 import threading
 import time
 from pathlib import Path
@@ -14,10 +12,10 @@ from xml.etree import ElementTree
 from quorate.core.fencing.power_evidence import CHECKS_INTERVAL_NS, STAGGER_NS
 from quorate.lab import LaboratoryError
 from quorate.model.ids import SECOND
-from tests.machines.grids import now_s, write_outcome
+from tests.machines.grids import now_s
 from tests.machines.parity.stacks import STATUS, run_script
 
-from .cells import CELLS, Cell
+from .cells import Cell
 from .machines import CLIENT_NETWORK, NODES, STANDBY, TARGET
 from .site import STUCK_FILE, Site
 from .verdict import Call, Outcome
@@ -56,7 +54,7 @@ class Watch:
         return (
             len(self._owners) == 1
             and bool(self.calls or self._owners != [TARGET])
-            and now_s() - site.notes[-1][0] > QUIET_S
+            and now_s() - site.notes[-1][0] / SECOND > QUIET_S
             and (self._owners != [TARGET] or site.cell.fault in ("split", "switch", "cables"))
             and not any(site.lab.pids(node, f"fence_{site.cell.device.agent}") for node in site.machines.running)
         )
@@ -148,16 +146,6 @@ def play(cell: Cell, checkout: Path | None, directory: Path, *, awaits_checks: b
             owners=tuple(site.list_owners()),
             failover_s=watch.failover_s,
             calls=tuple(watch.calls),
-            timeline=tuple(f"{at - fault_at:.1f} {text}" for at, text in site.notes),
+            timeline=tuple(f"{at / SECOND - fault_at:.1f} {text}" for at, text in site.notes),
             is_status_true=is_status_true(site),
         )
-
-
-def main(name: str, directory: str, checkout: str = "") -> None:
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The lab is then removed.
-    outcome = play(CELLS[name], Path(checkout) if checkout else None, Path(directory))
-    write_outcome(Path(directory), outcome)
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])

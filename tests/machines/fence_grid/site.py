@@ -9,17 +9,14 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import shlex
-import shutil
 import sysconfig
-import tempfile
 from pathlib import Path
 
-from quorate.lab import Laboratory, LabPlan
+from quorate.lab import LabPlan
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.lab import LABS_DIRECTORY
 from tests.machines import ROOT, guest_clock
-from tests.machines.grid_stacks import plan_pair
-from tests.machines.grids import now_s
+from tests.machines.grids.lab_site import LabSite
+from tests.machines.grids.stacks import plan_pair
 from tests.machines.parity import devices as parity_devices
 from tests.machines.parity.emulators import ADDRESS, SSH_CONFIG
 from tests.machines.parity.scenario import Setup
@@ -61,30 +58,23 @@ _NAME_SERVER_FILES = {
     "/etc/named.zone": "$TTL 3600\n@ SOA ns root 1 3600 600 86400 60\n@ NS ns\nns A 10.77.0.1\n"
     f"device A {ADDRESS}\nlock A {ADDRESS}\n",
 }
-_QDEVICE = f"device {{\nmodel: net\nvotes: 1\nnet {{\nhost: {_ARBITER_NAME}\nalgorithm: ffsplit\ntls: off\n}}\n}}"
-_COROSYNC_CONF = "/etc/corosync/corosync.conf"
 
 
-class Site:
+class Site(LabSite):
     """One cell's machines, under quorate from `checkout`, or under Pacemaker without one. `cleanup` removes them."""
 
     def __init__(self, cell: Cell, checkout: Path | None, cleanup: contextlib.ExitStack) -> None:
+        super().__init__(cleanup)
         self.cell, self._checkout = cell, checkout
-        self.notes: list[tuple[float, str]] = []
-        self._directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="fence-", dir=LABS_DIRECTORY)))
-        self._directory.chmod(0o755)
-        self.calls_file = self._directory / "calls"
+        self.calls_file = self.shared / "calls"
         self.calls_file.touch()
         self.agent = f"fence_{cell.device.alias or cell.device.agent}"
-        self._disk = parity_devices.Devices(Setup("scsi"), self._directory) if cell.device.agent == "scsi" else None
-        self.lab = cleanup.enter_context(Laboratory(self._plan()))
+        self._disk = parity_devices.Devices(Setup("scsi"), self.shared) if cell.device.agent == "scsi" else None
+        self.open_lab(self._plan())
         self.machines = self._make_machines()
-        cleanup.enter_context(self.machines.serve(self._directory / devices.POWER_SOCKET))
+        cleanup.enter_context(self.machines.serve(self.shared / devices.POWER_SOCKET))
         if self._disk:
             cleanup.enter_context(self._disk.serve(self.lab.directory))
-
-    def note(self, text: str) -> None:
-        self.notes.append((now_s(), text))
 
     def start(self) -> None:
         """Boot everything, and wait until the service and the fence devices run."""
@@ -103,8 +93,7 @@ class Site:
             self._add_lock_service()
         delay = "" if self.cell.has_arbiter else f"priority-fencing-delay={FENCING_DELAY_S}s"
         properties = "" if self._checkout else f"property load-threshold=0% {delay}\n"
-        configuration = primitives + properties + _RESOURCES
-        run_script(self.lab, TARGET, "cat >/tmp/new; crm -F configure load update /tmp/new", configuration)
+        self.configure(TARGET, primitives + properties + _RESOURCES)
         STATUS.wait_until("all resources run", self._is_ready, interval_s=2)
 
     def list_owners(self) -> list[str]:
@@ -122,12 +111,6 @@ class Site:
         for error in (*self.machines.errors, *(self._disk.errors if self._disk else ())):
             raise error
 
-    def keep_logs(self, directory: Path) -> None:
-        for machine in self.lab.plan.nodes:
-            for file in Path(self.lab.directory, machine, "log").rglob("*log"):
-                if file.is_file() and file.stat().st_size:
-                    shutil.copyfile(file, directory / f"{machine}-{file.name}")
-
     def _is_ready(self) -> bool:
         resources = STATUS.running_resources(self.lab, TARGET)
         return resources.get("db") == {TARGET} and all(resources.values()) and self.list_owners() == [TARGET]
@@ -141,11 +124,10 @@ class Site:
         return (BmcServers if device.agent in ("ipmilan", "redfish") else Machines)(self.lab, self.note)
 
     def _plan_stack(self) -> LabPlan:
-        plan = plan_pair(NODES, self._checkout, self.cell.engine, NETWORKS, (CLIENT_NETWORK,))
-        if self._checkout or not self.cell.has_arbiter:
+        qdevice_host = _ARBITER_NAME if self.cell.has_arbiter and not self._checkout else ""
+        plan = plan_pair(NODES, self._checkout, self.cell.engine, NETWORKS, (CLIENT_NETWORK,), qdevice_host)
+        if not qdevice_host:
             return plan
-        text, mode = plan.files[_COROSYNC_CONF]
-        plan.files[_COROSYNC_CONF] = (text.replace("two_node: 1", _QDEVICE), mode)
         qdevice = "mkdir -p /run/corosync-qdevice; corosync-qdevice -f & exec pacemakerd"
         return dataclasses.replace(plan, boot=(("sh", "-c", plan.boot[0][-1].replace("exec pacemakerd", qdevice)),))
 
@@ -154,8 +136,8 @@ class Site:
         needs_both = device.is_per_host or self.cell.state in ("moved", "unknown")
         hosts = HOSTS[: 1 + needs_both] if device.machines == "libvirt" else ()
         plan = dataclasses.replace(plan, nodes=(*NODES, DEVICE_HOST, *hosts))
-        recorder = self._directory / self.agent
-        recorder.write_text(devices.format_recorder(device, self._directory))
+        recorder = self.shared / self.agent
+        recorder.write_text(devices.format_recorder(device, self.shared))
         recorder.chmod(0o755)
         files = {
             "/etc/ssh/ssh_config": SSH_CONFIG,
@@ -172,7 +154,7 @@ class Site:
                 **{path: (text, 0o644) for path, text in files.items()},
                 "/etc/init.d/db": (_SERVICE, 0o755),
             },
-            keep_paths=(*plan.keep_paths, str(self._directory)),
+            keep_paths=(*plan.keep_paths, str(self.shared)),
             environment={**plan.environment, "QUORATE_MACHINE": "virtual" if device.looks_virtual else "physical"},
             sbin={**plan.sbin, self.agent: str(recorder)},
         )
@@ -193,7 +175,7 @@ class Site:
         return "\n".join([*lines, f"exec {shlex.join(plan.boot[0])}"])
 
     def _start_server(self, machine: str, script: str) -> None:
-        command = f"cd {self._directory}; PYTHONPATH={ROOT} TMPDIR=/run setsid sh -ec {shlex.quote(script)}"
+        command = f"cd {self.shared}; PYTHONPATH={ROOT} TMPDIR=/run setsid sh -ec {shlex.quote(script)}"
         run_script(self.lab, machine, f"{command} </dev/null >>/var/log/servers.log 2>&1 &")
 
     def _start_devices(self) -> str:
@@ -201,7 +183,7 @@ class Site:
         if self._disk:
             return self._disk.resources
         device = self.cell.device
-        installation = devices.install(device, self.lab, self._directory)
+        installation = devices.install(device, self.lab, self.shared)
         for machine, script in installation.servers:
             self._start_server(machine, script)
         primitives = ""

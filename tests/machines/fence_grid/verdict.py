@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-
 import msgspec
 
 from .cells import Cell
@@ -69,21 +67,8 @@ def list_failures(cell: Cell, ours: Outcome | None, theirs: Outcome | None) -> l
     return failures
 
 
-def format_outcome(outcome: Outcome | None) -> str:
-    if outcome is None:
-        return "no result"
+def format_outcome(outcome: Outcome) -> str:
     words = ["+".join(outcome.actions) or "no call"]
     words += [f"{outcome.failover_s:.0f} s"] if outcome.failover_s is not None else []
     words += [f"{fault} {outcome.overlap_s:.1f} s" if fault == "two-owners" else fault for fault in outcome.faults]
     return ", ".join(words)
-
-
-def format_verdict(cells: Sequence[Cell], ours: Mapping[str, Outcome], theirs: Mapping[str, Outcome]) -> str:
-    lines, failed_count = [f"{'':33} {'engine':9} {'Pacemaker':50} quorate"], 0
-    for cell in cells:
-        our, their = ours.get(cell.name), theirs.get(cell.name)
-        failures = list_failures(cell, our, their)
-        failed_count += bool(failures)
-        line = f"{cell.name:33} {cell.engine:9} {format_outcome(their):50} {format_outcome(our)}"
-        lines.append(f"{line}  FAILED: {' '.join(failures)}" if failures else line)
-    return "\n".join([*lines, f"{failed_count} of {len(cells)} cells have failed."])

@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.machines.corosync_conf import format_corosync_conf
 from tests.machines.storage.machines import Trouble, built, make_ready, say
 
 from .client import Client
@@ -29,16 +30,13 @@ NODES = ("c1", "c2", "c3")
 _SBD_TIMEOUT_SECONDS = 10
 _OLD_PACKAGES = ("pacemaker", "pacemaker-cli-utils", "corosync", "crmsh")
 _APT = "DEBIAN_FRONTEND=noninteractive apt-get -y -qq -o Dpkg::Options::=--force-unsafe-io"
-_NODE_LIST = "".join(f"node {{\nname: c{n}\nnodeid: {n}\nring0_addr: 10.77.0.{n}\n}}\n" for n in (1, 2, 3))
+_COROSYNC_CONF = format_corosync_conf("shop", {f"c{number}": [f"10.77.0.{number}"] for number in (1, 2, 3)})
 _SET_UP_PACEMAKER = f"""set -e
 {_APT} install {PACKAGES}/old/*.deb {PACKAGES}/quorate_*.deb
 systemctl stop pacemaker corosync
 rm -f /var/lib/pacemaker/cib/*
 cat >/etc/corosync/corosync.conf <<END
-totem {{\nversion: 2\ncluster_name: shop\ncrypto_cipher: aes256\ncrypto_hash: sha256\n}}
-quorum {{\nprovider: corosync_votequorum\n}}
-nodelist {{\n{_NODE_LIST}}}
-END
+{_COROSYNC_CONF}END
 install -m 400 {PACKAGES}/authkey /etc/corosync/authkey
 printf '%s\\n' SBD_WATCHDOG_DEV=/dev/null SBD_WATCHDOG_TIMEOUT={_SBD_TIMEOUT_SECONDS} SBD_MOVE_TO_ROOT_CGROUP=no >>/etc/default/sbd
 echo 'SITE="paris 13"' >>/etc/default/pacemaker

@@ -4,6 +4,7 @@ running cluster of one node.
 
 from __future__ import annotations
 
+from tests.machines.corosync_conf import format_corosync_conf
 from tests.machines.storage.machines import say
 
 from .containers import PACKAGES, Containers
@@ -28,9 +29,7 @@ apt install $old/*.deb {PACKAGES}/quorate_*.deb
 systemctl disable --now pcsd pcsd-ruby
 systemctl stop pacemaker corosync
 rm -f /var/lib/pacemaker/cib/*
-printf '%s\\n' 'totem {{' 'version: 2' 'cluster_name: shop' 'crypto_cipher: aes256' 'crypto_hash: sha256' '}}' \\
-    'quorum {{' 'provider: corosync_votequorum' '}}' \\
-    'nodelist {{' 'node {{' 'name: c1' 'nodeid: 1' 'ring0_addr: 10.77.0.1' '}}' '}}' >/etc/corosync/corosync.conf
+echo '{format_corosync_conf("shop", {"c1": ["10.77.0.1"]})}' >/etc/corosync/corosync.conf
 install -m 400 {PACKAGES}/authkey /etc/corosync/authkey
 mkdir /etc/systemd/system/pacemaker.service.d
 printf '[Service]\\nRestart=always\\nExecStart=\\nExecStart=/usr/sbin/pacemakerd\\n' >/etc/systemd/system/pacemaker.service.d/zzz.conf

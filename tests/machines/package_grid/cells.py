@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from tests.machines.grids.cell import BaseCell
 from tests.machines.installation.containers import PACKAGES
 
 State = Literal["active", "standby", "maintenance"]  # A node in maintenance has the services.
@@ -82,7 +83,7 @@ DOWNLOADS = tuple(sorted({package for change in CHANGES.values() for package in 
 
 
 @dataclass(frozen=True)
-class Cell:
+class Cell(BaseCell):
     change_name: str
     state: State
     role: Literal["dc", "member"]
@@ -97,8 +98,9 @@ class Cell:
     def name(self) -> str:
         return f"{self.change_name}.{self.state}.{self.role}.{self.engine}"
 
-    def matches(self, pattern: str) -> bool:
-        return set(pattern.split(".")) <= {*self.name.split("."), *(("quick",) if self.is_quick else ())}
+    @property
+    def tags(self) -> tuple[str, ...]:
+        return ("quick",) if self.is_quick else ()
 
 
 # Every change meets an active node, and every kind of change each state and role. They are played in this order, which

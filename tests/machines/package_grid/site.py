@@ -8,13 +8,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from tests import waiting
+from tests.machines.grids.systemd_site import PATIENCE_SECONDS, Site
 from tests.machines.installation.client import Client
 from tests.machines.installation.containers import PACKAGES, Containers
 from tests.machines.installation.pair import ADDRESS
 from tests.machines.storage.machines import CONTROLLERS, Trouble, other_than
 from tests.machines.unit_grid.events import find_faults
 from tests.machines.unit_grid.services import SERVICES, Service
-from tests.machines.unit_grid.site import PATIENCE_SECONDS, Site
 
 from .cells import Cell
 from .clients import PortWatcher, has_two_owners, longest_outage

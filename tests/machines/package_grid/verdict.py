@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-
 import msgspec
-
-from .cells import Cell
 
 # These are faults even if Pacemaker has them too.
 _NEVER_ACCEPTED = ("fenced", "down", "unmonitored")
@@ -38,9 +34,7 @@ def list_failures(ours: Outcome | None, theirs: Outcome | None) -> list[str]:
     ]
 
 
-def format_outcome(outcome: Outcome | None) -> str:
-    if outcome is None:
-        return "no result"
+def format_outcome(outcome: Outcome) -> str:
     subjects_by_fault: dict[str, list[str]] = {}
     for subject, faults in outcome.faults.items():
         for fault in faults:
@@ -52,14 +46,3 @@ def format_outcome(outcome: Outcome | None) -> str:
     if outage_s := max(outcome.outages_s.values()):
         words.insert(0, f"out {outage_s:.1f} s")
     return ", ".join(words) or "undisturbed"
-
-
-def format_verdict(cells: Sequence[Cell], ours: Mapping[str, Outcome], theirs: Mapping[str, Outcome]) -> str:
-    lines, failed_count = [f"{'':42} {'Pacemaker':70} quorate"], 0
-    for cell in cells:
-        our, their = ours.get(cell.name), theirs.get(cell.name)
-        failures = list_failures(our, their)
-        failed_count += bool(failures)
-        line = f"{cell.name:42} {format_outcome(their):70} {format_outcome(our)}"
-        lines.append(f"{line}  FAILED: {' '.join(failures)}" if failures else line)
-    return "\n".join([*lines, f"{failed_count} of {len(cells)} cells have failed."])

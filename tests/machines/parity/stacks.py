@@ -42,16 +42,7 @@ _SBD_START = f"""set -a; . /etc/default/sbd; SBD_WATCHDOG_DEV=/run/watchdog SBD_
 {format_inside_command("sbd_watchdog.py", "/run/watchdog", WATCHDOG)} $SBD_WATCHDOG_TIMEOUT &
 sbd -T -p /run/sbd.pid watch || exit
 """
-_COROSYNC_CONF, _SBD_CONF = "/etc/corosync/corosync.conf", "/etc/default/sbd"
-_QDEVICE = f"""device {{
-    model: net
-    votes: 1
-    net {{
-        host: {PLACE}
-        algorithm: ffsplit
-        tls: off
-    }}
-}}"""
+_SBD_CONF = "/etc/default/sbd"
 _QDEVICE_START = "mkdir -p /run/corosync-qdevice; corosync-qdevice -f &\n"
 QDEVICE_WATCHDOG_S = 35  # crmsh sets this, because Corosync may wait 30 s for qdevice.
 _STOP_PACEMAKER = """stop() { pid=$(pgrep -ox $1) && kill $pid && while kill -0 $pid; do sleep 0.1; done; }
@@ -128,10 +119,11 @@ class Pacemaker(Stack):
     arbiter_script = "mkdir -p /run/corosync-qnetd; exec corosync-qnetd -f -s off"
 
     def plan(self) -> LabPlan:
-        plan = DefaultPeerStack().plan(self.setup.nodes, two_node=self.setup.node_count == 2)
+        is_pair = self.setup.node_count == 2
+        qdevice_host = PLACE if is_pair and self.setup.has_arbiter else ""
+        plan = DefaultPeerStack().plan(self.setup.nodes, two_node=is_pair, qdevice_host=qdevice_host)
         files = dict(plan.files)
         if self.setup.has_arbiter:
-            files[_COROSYNC_CONF] = (files[_COROSYNC_CONF][0].replace("two_node: 1", _QDEVICE), 0o644)
             files[_SBD_CONF] = (f"{Path(_SBD_CONF).read_text()}\nSBD_WATCHDOG_TIMEOUT={QDEVICE_WATCHDOG_S}\n", 0o644)
         start = (
             "corosync -f &\nuntil corosync-cfgtool -s >/dev/null 2>&1; do sleep 0.2; done\n"

@@ -6,6 +6,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal
 
+from tests.machines.grids.cell import BaseCell
+
 if TYPE_CHECKING:
     from .site import Site
 
@@ -16,7 +18,7 @@ Home = Literal["dc", "not-dc", "n1", "n2"]
 
 
 @dataclass(frozen=True, kw_only=True)
-class Cell:
+class Cell(BaseCell):
     name: str
     act: Callable[[Site], None]
     place: Place = "node"
@@ -38,6 +40,14 @@ class Cell:
     def has_peer(self) -> bool:
         return not self.part
 
-    def matches(self, pattern: str) -> bool:
-        """Return whether each word of a pattern like `guest.hung` describes this cell."""
-        return set(pattern.split(".")) <= {*self.name.split("."), self.engine, *(["quick"] if self.is_quick else [])}
+    @property
+    def peers(self) -> tuple[Cell, ...]:
+        return (self,) if self.has_peer else ()
+
+    @property
+    def tags(self) -> tuple[str, ...]:
+        return (self.engine, "quick") if self.is_quick else (self.engine,)
+
+    @property
+    def label(self) -> str:
+        return f"{self.name} ({self.engine})"

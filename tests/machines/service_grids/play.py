@@ -1,23 +1,18 @@
-"""Run one cell on one stack: `python -m tests.machines.service_grids.play GRID CELL DIRECTORY [CHECKOUT]`."""
+"""Run one cell on one stack."""
 
 from __future__ import annotations
 
 import contextlib
-import sys
 import time
 from pathlib import Path
 
 from quorate.lab.kernel import boottime_ns
-from tests.machines.grids import write_outcome
 from tests.machines.nemesis.judge import SECOND
-from tests.machines.parity.player import isolate_process
 
-from . import clock_cells, remote_cells
 from .cell import Cell
 from .site import PATIENCE_S, Site
-from .verdict import Records, format_timeline, judge_records
+from .verdict import Records
 
-GRIDS = {"remote": remote_cells.CELLS, "clock": clock_cells.CELLS}
 REST_S = 3  # The first monitors have run by then.
 QUIET_S = 15  # A run ends when the service has run for this long after the last step, and nobody was fenced.
 
@@ -54,14 +49,3 @@ def play(cell: Cell, checkout: Path | None, directory: Path) -> Records:
             failed_steps=site.failed_steps,
             untruths=site.untruths,
         )
-
-
-def main(grid: str, name: str, directory: str, checkout: str = "") -> None:
-    isolate_process()
-    records = play(GRIDS[grid][name], Path(checkout) if checkout else None, Path(directory))
-    Path(directory, "timeline.txt").write_text(format_timeline(records))
-    write_outcome(Path(directory), judge_records(records))
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])

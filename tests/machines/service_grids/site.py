@@ -9,20 +9,20 @@ import contextlib
 import dataclasses
 import secrets
 import shlex
-import shutil
 import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
 from xml.etree import ElementTree
 
-from quorate.lab import Laboratory, LaboratoryError, LabPlan
+from quorate.lab import LaboratoryError, LabPlan
 from quorate.lab.kernel import boottime_ns
 from tests.cluster import lock_cluster
 from tests.cluster.remote_cluster import KEY
 from tests.machines import PHYSICAL_MACHINES, ROOT, guest_clock
-from tests.machines.grid_stacks import find_programs, plan_pair
 from tests.machines.grids import now_s
+from tests.machines.grids.lab_site import LabSite
+from tests.machines.grids.stacks import find_programs, plan_pair
 from tests.machines.nemesis.judge import SECOND, Write, parse_writes
 from tests.machines.nemesis.machines import SETTINGS, share_file
 from tests.machines.parity.stacks import STATUS, Pacemaker, Quorate, run_script
@@ -36,18 +36,20 @@ _SERVED_NS = SECOND  # The service writes five times in this period.
 _NETWORKS = ("net0", "net1")
 
 
-class Site:
+class Site(LabSite):
     """One cell's machines, under quorate from `checkout`, or under Pacemaker without one. `cleanup` removes them."""
 
+    log_patterns = (*LabSite.log_patterns, "lib/grid/*.log")
+
     def __init__(self, cell: Cell, checkout: Path | None, cleanup: contextlib.ExitStack) -> None:
+        super().__init__(cleanup)
         self.cell, self.checkout = cell, checkout
         self.home, self.spare = NODES
-        self.notes: list[tuple[int, str]] = []
         self.failed_steps: list[str] = []
         self.untruths: list[str] = []
-        self.lab = lab = cleanup.enter_context(Laboratory(self._plan()))
+        self.open_lab(self._plan())
         self._writes_file, self._monitors_file = (
-            share_file(lab, lab.plan.nodes, f"{places.SHARED}/{name}", 0) for name in ("writes", "monitors")
+            share_file(self.lab, self.lab.plan.nodes, f"{places.SHARED}/{name}", 0) for name in ("writes", "monitors")
         )
 
     def start(self) -> None:
@@ -76,19 +78,12 @@ class Site:
         text = places.format_resources(cell).format(home=self.home, spare=self.spare)
         if not self.checkout:
             run_script(lab, "n1", "crm_attribute --name load-threshold --update 0%")
-        run_script(lab, "n1", "cat >/tmp/new; crm -F configure load update /tmp/new", text)
+        self.configure("n1", text)
         if cell.place == "bundle":
             run_script(lab, "n1", "cibadmin --modify --allow-create --xml-pipe", places.BUNDLE.format(home=home))
         STATUS.wait_until("the service writes", lambda: self.owner == (FAR if cell.place == "remote" else home))
         STATUS.wait_until("the status shows it", lambda: self.find_reported_owner() == self.owner, interval_s=2)
         self.note(f"the cluster is ready: {home} is the home, and {dc} is the DC")
-
-    def keep_logs(self, directory: Path) -> None:
-        for machine in self.lab.plan.nodes:
-            disk = Path(self.lab.directory, machine)
-            for file in (*(disk / "log").rglob("*.log"), *(disk / "lib/grid").glob("*.log")):
-                if file.is_file() and file.stat().st_size:
-                    shutil.copyfile(file, directory / f"{machine}-{file.parent.name}-{file.name}")
 
     # What is seen from outside.
 
@@ -148,9 +143,6 @@ class Site:
         return locate("db") and locate(places.CONTAINERS.get(self.cell.place, "db"))
 
     # What a cell does.
-
-    def note(self, text: str) -> None:
-        self.notes.append((boottime_ns(), text))
 
     def type(self, node: str, script: str) -> str:
         """Run a script as the administrator, and return its output. It is a failed step if it fails or hangs."""

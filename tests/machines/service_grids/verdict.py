@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
@@ -74,23 +74,8 @@ def list_failures(cell: Cell, ours: Outcome | None, theirs: Outcome | None) -> l
     return sorted(harm.value for harm in failures)
 
 
-def format_outcome(outcome: Outcome | None) -> str:
-    if outcome is None:
-        return "no result"
+def format_outcome(outcome: Outcome) -> str:
     labels = {Harm.NODE_LOST: "{} fenced", Harm.STEP_FAILED: "not: {}", Harm.WRONG_STORY: "untrue: {}"}
     counts = Counter(labels.get(harm, harm.value).format(subject[:40]) for harm, subject in outcome.harms)
     words = (text if count == 1 else f"{text} x{count}" for text, count in counts.items())
     return ", ".join([f"{outcome.downtime_s:.0f} s", *words])
-
-
-def format_verdict(cells: Sequence[Cell], ours: Mapping[str, Outcome], theirs: Mapping[str, Outcome]) -> str:
-    lines, failed_count = [f"{'':38} {'engine':9} {'Pacemaker':60} quorate"], 0
-    for cell in cells:
-        our, their = ours.get(cell.name), theirs.get(cell.name)
-        failures = list_failures(cell, our, their)
-        failed_count += bool(failures)
-        line = (
-            f"{cell.name:38} {cell.engine:9} {format_outcome(their) if cell.has_peer else '-':60} {format_outcome(our)}"
-        )
-        lines.append(f"{line}  FAILED: {' '.join(failures)}" if failures else line)
-    return "\n".join([*lines, f"{failed_count} of {len(cells)} cells have failed."])

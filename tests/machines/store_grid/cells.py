@@ -6,7 +6,7 @@ import itertools
 from dataclasses import dataclass, replace
 from typing import Literal, get_args
 
-OLD_RELEASE = "c1dfdbae3"  # One node of a mixed pair runs 0.4.0.
+from tests.machines.grids.cell import BaseCell
 
 # The protections:
 #   bmc       Each node has a power switch.
@@ -45,7 +45,7 @@ _OTHER_PROTECTIONS: dict[Fault, tuple[Protection, ...]] = {
     "stop": ("witness",),
     "firewall": ("watchdog",),
 }
-# By the side that runs the old release. A fault that it is known to mishandle is only on the other node.
+# By the side that runs the last release.
 _MIXED: dict[Side, tuple[tuple[Fault, Side], ...]] = {
     "primary": (("switchover", "primary"), ("power", "primary"), ("full", "standby"), ("slow", "standby")),
     "standby": (("switchover", "primary"), ("power", "primary"), ("stop", "primary"), ("hang", "primary")),
@@ -53,12 +53,12 @@ _MIXED: dict[Side, tuple[tuple[Fault, Side], ...]] = {
 
 
 @dataclass(frozen=True, kw_only=True)
-class Cell:
+class Cell(BaseCell):
     protection: Protection | Literal["etcd"]
     fault: Fault
     side: Side
     mode: Mode
-    old_side: Side | None = None  # This node runs the old release.
+    old_side: Side | None = None  # This node runs the last release.
 
     @property
     def name(self) -> str:
@@ -75,9 +75,13 @@ class Cell:
         fault: Fault = "power" if self.fault == "blackout" else self.fault
         return replace(self, protection="etcd", fault=fault, old_side=None)
 
-    def matches(self, pattern: str) -> bool:
-        """Return whether each word of a pattern like `hang.standby` or `mixed` describes this cell."""
-        return set(pattern.split(".")) <= {*self.name.split("."), "mixed" if self.old_side else "unmixed"}
+    @property
+    def peers(self) -> tuple[Cell, ...]:
+        return (self.peer,)
+
+    @property
+    def tags(self) -> tuple[str, ...]:
+        return ("mixed" if self.old_side else "unmixed",)
 
 
 def _list_cells() -> list[Cell]:

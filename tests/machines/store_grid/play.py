@@ -1,4 +1,4 @@
-"""Run one cell, and note what is seen: `python -m tests.machines.store_grid.play CELL DIRECTORY PATRONI [CHECKOUT [OLD]]`.
+"""Run one cell, and note what is seen.
 
 The fault lasts until the cluster has settled, or until an operator would come. If the store then waits, the operator
 follows the status. After the repair, every acknowledged write is looked up.
@@ -7,8 +7,6 @@ follows the status. After the repair, every acknowledged write is looked up.
 from __future__ import annotations
 
 import contextlib
-import signal
-import sys
 import time
 from collections.abc import Callable
 from functools import partial
@@ -18,11 +16,10 @@ from quorate.host import clock
 from quorate.lab import LaboratoryError
 from quorate.model.ids import SECOND
 from tests.cluster.third_party import THIRD
-from tests.machines.grids import write_outcome
 from tests.machines.patroni.commits import doubles, pause
 from tests.machines.patroni.nodes import NODES
 
-from .cells import CELLS, PEER_CELLS, Cell
+from .cells import Cell
 from .faults import FAULTS
 from .machines import JOBS, NODE_OF
 from .site import Acknowledgements, Site
@@ -131,7 +128,7 @@ def play(
     checkouts = dict.fromkeys((*NODES, THIRD), checkout) if checkout else {}
     if cell.old_side:
         if not old_checkout:
-            raise ValueError(f"{cell.name} needs a checkout of the old release")
+            raise ValueError(f"{cell.name} needs a checkout of the last release")
         checkouts[NODE_OF[cell.old_side]] = old_checkout
     with contextlib.ExitStack() as cleanup:
         site = Site(cell, patroni, checkouts, cleanup)
@@ -165,13 +162,3 @@ def play(
             has_advice_helped=has_helped,
             timeline=tuple(f"{(at - watch.began) / SECOND:.1f} {text}" for at, text in site.list_events()),
         )
-
-
-def main(name: str, directory: str, patroni: str, *checkouts: str) -> None:
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The lab is then removed.
-    cell = {**CELLS, **PEER_CELLS}[name]
-    write_outcome(Path(directory), play(cell, Path(directory), patroni, *map(Path, checkouts)))
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])

@@ -8,18 +8,16 @@ import os
 import shutil
 import subprocess
 import sys
-import tempfile
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
 
-from quorate.host import clock
 from quorate.lab import Laboratory
-from quorate.lab.lab import LABS_DIRECTORY
 from quorate.model.ids import SECOND
 from tests.machines import ROOT
+from tests.machines.grids.lab_site import LabSite
 from tests.machines.nemesis.machines import make_shared_files, path_on_host
-from tests.machines.parity.stacks import STATUS, run_script
+from tests.machines.parity.stacks import STATUS
 from tests.machines.patroni.commits import Commit, Notes
 from tests.machines.patroni.nodes import NODES, WRITTEN
 from tests.machines.patroni.rounds import Databases
@@ -48,18 +46,17 @@ class Acknowledgements:
         return {write.node for write in self.read() if write.began > since}
 
 
-class Site:
+class Site(LabSite):
     """One cell's machines. `checkouts` has the quorate of each, and is empty for etcd. `cleanup` removes them."""
 
     def __init__(self, cell: Cell, patroni: str, checkouts: Mapping[str, Path], cleanup: contextlib.ExitStack) -> None:
+        super().__init__(cleanup)
         self.cell, self.victim = cell, NODE_OF[cell.side]
-        self.notes: list[tuple[int, str]] = []
-        self.shared = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="store-", dir=LABS_DIRECTORY)))
         (self.shared / "jobs").touch()
         shutil.copy(machines.INSIDE / "snmp.sh", self.shared)
         device = self._make_state_disk(cleanup) if cell.fault in ("full", "frozen", "slow") else None
         plan = machines.plan_lab(cell, patroni, self.shared, checkouts.values(), device)
-        self.lab = cleanup.enter_context(Laboratory(plan))
+        self.open_lab(plan)
         make_shared_files(self.lab, machines.choose_recipe(cell))
         for machine in checkouts.keys() & self.lab.plan.nodes:
             environment = sys.prefix if checkouts[machine] == Path(ROOT) else checkouts[machine] / ".venv"
@@ -68,9 +65,6 @@ class Site:
         self.commits = Acknowledgements(self.lab, WRITTEN)
         self.keys = Acknowledgements(self.lab, machines.KEYS_WRITTEN)
 
-    def note(self, text: str) -> None:
-        self.notes.append((clock.now(), text))
-
     def start(self) -> None:
         """Boot everything, and wait until n1 is the primary, n2 follows it, and each job has a holder and a contender."""
         self.lab.power_on()
@@ -78,8 +72,7 @@ class Site:
         (self.shared / f"patroni-{PRIMARY}").touch()
         if not self.cell.is_peer:
             STATUS.wait_until("the nodes are online", lambda: STATUS.online_nodes(self.lab, PRIMARY) == set(NODES))
-            configuration = machines.format_configuration(self.cell, self.shared)
-            run_script(self.lab, PRIMARY, "cat >/tmp/new; crm -F configure load update /tmp/new", configuration)
+            self.configure(PRIMARY, machines.format_configuration(self.cell, self.shared))
             (self.shared / "holders").touch()
         self._await("the primary accepts commits", lambda: self.commits.list_writers(0))
         (self.shared / f"patroni-{STANDBY}").touch()
@@ -139,10 +132,7 @@ class Site:
         return len(STATUS.wait_until("the primary lists its rows", list_missing)[0])
 
     def keep_logs(self, directory: Path) -> None:
-        for machine in self.lab.plan.nodes:
-            for file in Path(self.lab.directory, machine, "log").glob("*"):
-                if file.is_file() and file.stat().st_size:
-                    shutil.copyfile(file, directory / f"{machine}-{file.name}")
+        super().keep_logs(directory)
         lines = (f"{at / SECOND:.1f} {text}\n" for at, text in self.list_events())
         (directory / "events.log").write_text("".join(lines))
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 
 import msgspec
 
@@ -75,9 +75,7 @@ def list_prices(cell: Cell, ours: Outcome | None, theirs: Outcome | None) -> lis
     return [name for name, is_present in prices.items() if is_present]
 
 
-def format_outcome(outcome: Outcome | None) -> str:
-    if outcome is None:
-        return "no result"
+def format_outcome(outcome: Outcome) -> str:
     words = [
         "kept" if outcome.demoted_s is None else f"gone at {outcome.demoted_s:.0f} s",
         f"pause {outcome.pause_s:.0f} s{' (operator)' if outcome.commits_wait else ''}",
@@ -90,19 +88,6 @@ def format_outcome(outcome: Outcome | None) -> str:
     words += [f"{count} {what}" for what, count in counts.items() if count]
     words += [f"{name} twice" for name in outcome.doubled_claims]
     return ", ".join(words if outcome.has_recovered else [*words, "no recovery"])
-
-
-def format_verdict(cells: Sequence[Cell], ours: Mapping[str, Outcome], theirs: Mapping[str, Outcome]) -> str:
-    lines, failed_count, priced_count = [f"{'':40} {'the primary with etcd':42} with quorate"], 0, 0
-    for cell in cells:
-        our, their = ours.get(cell.name), theirs.get(cell.peer.name)
-        failures, prices = list_failures(cell, our, their), list_prices(cell, our, their)
-        failed_count += bool(failures)
-        priced_count += bool(prices)
-        line = f"{cell.name:40} {format_outcome(their):42} {format_outcome(our)}"
-        line += f"  PRICE: {' '.join(prices)}" if prices else ""
-        lines.append(f"{line}  FAILED: {' '.join(failures)}" if failures else line)
-    return "\n".join([*lines, f"{failed_count} of {len(cells)} cells have failed, and {priced_count} have a price."])
 
 
 def _is_only_ours_demoted(ours: Outcome, theirs: Outcome | None) -> bool:

@@ -6,10 +6,10 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from tests.machines.grids.systemd_site import Site
 from tests.machines.storage.machines import CONTROLLERS
 
 from .services import START_TIMEOUT_SECONDS, Service
-from .site import Site
 
 LEFT_RUNNING = "left-running"  # A process has outlived its disk, so the other node can start a second one.
 _SLOW_START_SECONDS = 35  # This is longer than the monitor's timeout and interval together.

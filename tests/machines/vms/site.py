@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests.machines.corosync_conf import TO_SYSLOG, format_corosync_conf
 from tests.machines.installation.packages import shared_packages
 from tests.machines.storage.machines import BUILD, Machines, Trouble, built, hold_image, say, shell_wait
 from tests.machines.storage.stack import until
@@ -190,17 +191,12 @@ class Site:
     def start_pacemaker(self, token_ms: int | None = 5000) -> None:
         """Form a new cluster of Corosync and Pacemaker. With `token_ms=None`, Corosync keeps its default."""
         networks = (1, 2) if len(self.nodes) == 2 else (0, 4)  # the machine `client` has no heartbeat networks
-        node_list = "".join(
-            f"node {{\nname: {node}\nnodeid: {number}\n"
-            + "".join(f"ring{ring}_addr: {address_of(node, network)}\n" for ring, network in enumerate(networks))
-            + "}\n"
-            for number, node in enumerate(self.nodes, start=1)
-        )
-        token = f"token: {token_ms}\n" if token_ms else ""
-        conf = (
-            f"totem {{\nversion: 2\ncluster_name: lab\n{token}crypto_cipher: aes256\ncrypto_hash: sha256\n}}\n"
-            f"quorum {{\nprovider: corosync_votequorum\ntwo_node: {int(len(self.nodes) == 2)}\n}}\n"
-            f"logging {{\nto_syslog: yes\n}}\nnodelist {{\n{node_list}}}\n"
+        conf = format_corosync_conf(
+            "lab",
+            {node: [address_of(node, network) for network in networks] for node in self.nodes},
+            timers=[f"token: {token_ms}"] if token_ms else [],
+            two_node=len(self.nodes) == 2,
+            logging=TO_SYSLOG,
         )
         key = os.urandom(256)
         for node in self.nodes:

@@ -18,7 +18,8 @@ from lxml import etree
 from quorate.model.graph import Graph, to_bytes
 from tests import REPO_ROOT
 from tests.campaigns.runner import run_seeds
-from tests.machines.grids import now_s, select_cells
+from tests.machines.grids import now_s
+from tests.machines.grids.cell import select_cells
 from tests.machines.previous_scheduler import unpack_previous
 from tests.property.drawn.plans import PEER
 from tests.property.grid.cluster import Scheduler

@@ -9,9 +9,11 @@ from msgspec.structs import replace
 
 from tests.machines.disk_grid.cells import Cell, Table
 from tests.machines.disk_grid.events import ACTIONS
+from tests.machines.disk_grid.grid import GRID
 from tests.machines.disk_grid.owners import Sample, find_doubled_devices
 from tests.machines.disk_grid.play import TABLES
-from tests.machines.disk_grid.verdict import Diagnosis, Outcome, format_verdict, list_failures, list_faults
+from tests.machines.disk_grid.verdict import Diagnosis, Outcome, list_failures, list_faults
+from tests.machines.grids.verdict import judge
 
 ROUNDS = [table.cells_of(round_) for table in TABLES.values() for round_ in table.rounds]
 MOVED, STAYED, DOWN = Outcome(place="other"), Outcome(place="same"), Outcome(place="nowhere")
@@ -88,7 +90,7 @@ def test_only_the_same_fault_of_pacemaker_excuses_one_of_quorate() -> None:
     assert list_failures(cell, doubled, DOWN, cells) == ["two-owners"]
     assert list_failures(cell, doubled, None, cells) == ["two-owners"]
     assert list_failures(cell, None, MOVED, cells) == ["not-run"]
-    text, failed_count = format_verdict([cells], {HEALTHY_MOVE: MOVED, OUTDATED_MOVE: DOWN}, {})
+    text, failed_count = judge(GRID, cells, {HEALTHY_MOVE: MOVED, OUTDATED_MOVE: DOWN}, {})
     assert failed_count == 2
     assert "FAILED: down" in text
 

@@ -11,7 +11,9 @@ from msgspec.structs import replace
 from tests.machines.fence_grid import cells
 from tests.machines.fence_grid.cells import CELLS, DEVICES
 from tests.machines.fence_grid.devices import format_recorder
-from tests.machines.fence_grid.verdict import Call, Outcome, format_verdict, list_failures
+from tests.machines.fence_grid.grid import GRID
+from tests.machines.fence_grid.verdict import Call, Outcome, list_failures
+from tests.machines.grids.verdict import judge
 
 
 def calls(*actions: str) -> tuple[Call, ...]:
@@ -78,7 +80,7 @@ def test_pacemakers_faults_do_not_excuse_a_broken_promise() -> None:
 
 
 def test_a_cell_without_a_result_fails() -> None:
-    verdict = format_verdict([GUEST, SERVER], {GUEST.name: GOOD, SERVER.name: GOOD}, {SERVER.name: GOOD})
+    verdict = judge(GRID, [GUEST, SERVER], {GUEST.name: GOOD, SERVER.name: GOOD}, {SERVER.name: GOOD}).text
     assert "FAILED: not-run" in verdict and verdict.endswith("1 of 2 cells have failed.")
 
 

@@ -7,9 +7,11 @@ from itertools import product
 
 import pytest
 
+from tests.machines.grids.verdict import judge
 from tests.machines.package_grid.cells import CELLS, CHANGES
 from tests.machines.package_grid.clients import has_two_owners, longest_outage
-from tests.machines.package_grid.verdict import Outcome, format_verdict, list_failures
+from tests.machines.package_grid.grid import GRID
+from tests.machines.package_grid.verdict import Outcome, list_failures
 
 
 def outcome(outage_s: float = 0, **faults: list[str]) -> Outcome:
@@ -73,5 +75,7 @@ def test_a_much_longer_outage_fails(ours: float, theirs: float, *, fails: bool) 
 
 def test_a_cell_that_has_not_run_on_both_stacks_fails() -> None:
     first, second, *_ = CELLS.values()
-    verdict = format_verdict([first, second], {first.name: outcome(), second.name: outcome()}, {first.name: outcome()})
+    verdict = judge(
+        GRID, [first, second], {first.name: outcome(), second.name: outcome()}, {first.name: outcome()}
+    ).text
     assert verdict.count("FAILED: not-run") == 1 and verdict.endswith("1 of 2 cells have failed.")

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from tests.machines.grids.verdict import judge
 from tests.machines.nemesis.judge import SECOND, Write
 from tests.machines.parity.outcome import Outcome
 from tests.machines.service_grids import clock_cells, remote_cells
 from tests.machines.service_grids.cell import Cell
+from tests.machines.service_grids.grid import CLOCK_GRID, REMOTE_GRID
 from tests.machines.service_grids.places import format_resources
-from tests.machines.service_grids.play import GRIDS
-from tests.machines.service_grids.verdict import Records, format_verdict, judge_records, list_failures
+from tests.machines.service_grids.verdict import Records, judge_records, list_failures
 
 CELL, PEERLESS_CELL = remote_cells.CELLS["remote.plain.long-cut"], clock_cells.CELLS["claim.active.-2h"]
 
@@ -55,7 +56,7 @@ def test_a_cell_fails_where_it_is_worse_than_the_peer(ours, theirs, failures) ->
 )
 def test_the_peer_excuses_neither_two_owners_nor_a_false_status(outcome, failure) -> None:
     assert list_failures(CELL, outcome, outcome) == [failure]
-    assert f"FAILED: {failure}" in format_verdict([CELL], {CELL.name: outcome}, {CELL.name: outcome})
+    assert f"FAILED: {failure}" in judge(REMOTE_GRID, [CELL], {CELL.name: outcome}, {CELL.name: outcome}).text
 
 
 def test_a_cell_without_a_peer_must_meet_its_expectations() -> None:
@@ -72,9 +73,9 @@ def test_only_the_ordered_fencings_are_free() -> None:
     assert list_failures(cell, make_outcome(*UNDISTURBED, shots=3 * [(0, "n2")]), theirs) == ["node-lost"]
 
 
-@pytest.mark.parametrize("grid", GRIDS)
+@pytest.mark.parametrize("grid", [REMOTE_GRID, CLOCK_GRID], ids=["remote", "clock"])
 def test_a_grid_has_both_engines_both_roles_of_the_dc_and_quick_cells(grid) -> None:
-    cells: list[Cell] = list(GRIDS[grid].values())
+    cells: list[Cell] = list(grid.cells.values())
     pairs = {(cell.engine, cell.home) for cell in cells}
     assert pairs >= {(engine, home) for engine in ("heartbeat", "corosync") for home in ("dc", "not-dc")}
     assert sum(cell.matches("quick") for cell in cells) == 3

@@ -8,13 +8,14 @@ from typing import Any, get_args
 import pytest
 
 from quorate.model.words.english.store import SENTENCES
+from tests.machines.grids.verdict import judge
 from tests.machines.store_grid.cells import CELLS, PEER_CELLS, Fault, Protection
 from tests.machines.store_grid.faults import FAULTS
+from tests.machines.store_grid.grid import GRID
 from tests.machines.store_grid.verdict import (
     Outcome,
     choose_command,
     find_commands,
-    format_verdict,
     list_failures,
     list_prices,
 )
@@ -90,7 +91,7 @@ def test_the_operator_confirms_only_a_node_that_is_off() -> None:
 
 def test_the_table_shows_prices_and_failures() -> None:
     waits, missing = CELLS["bmc.blackout.standby.sync"], CELLS["bmc.hang.primary.sync"]
-    table = format_verdict([waits, missing], {waits.name: Outcome(**WAITING)}, {waits.peer.name: Outcome()})
+    table = judge(GRID, [waits, missing], {waits.name: Outcome(**WAITING)}, {waits.peer.name: Outcome()}).text
     _, first, second, total = table.splitlines()
     assert f"names {CONFIRM}, which helps  PRICE: commits-wait-for-operator" in first
     assert second.endswith("FAILED: not-run")

@@ -1,24 +1,27 @@
-"""Two machines with the grid's services: their set-up under Pacemaker, their migration, and what can be seen on them."""
+"""The site of the unit and package grids: two machines with systemd and the unit grid's services. It has their set-up
+under Pacemaker, their migration, and what can be seen on them.
+"""
 
 from __future__ import annotations
 
 import base64
+import contextlib
 import os
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from xml.etree import ElementTree
 
 from quorate.lab.kernel import boottime_ns
+from tests.machines.corosync_conf import TO_SYSLOG, format_corosync_conf
 from tests.machines.installation.containers import Containers
 from tests.machines.storage.machines import CONTROLLERS, Machines, Trouble, other_than
 from tests.machines.storage.stack import until
-
-from .services import SERVER, Service, format_group
+from tests.machines.unit_grid.services import SERVER, Service, format_group
 
 PATIENCE_SECONDS = 400
-_GUEST = Path(__file__).with_name("guest")
+_GUEST = Path(__file__).parents[1] / "unit_grid/guest"
 _NOTES = "/var/log/grid-notes"
 _HAS_BOOTED_AGAIN = "[ ! -e /run/same-boot ] && systemctl is-active laboratory"
 _GUEST_FILES = {
@@ -30,33 +33,9 @@ _GUEST_FILES = {
     "/usr/sbin/fence_grid": "fence",
 }
 # The long token lets a busy host stall a machine.
-_COROSYNC_CONF = """totem {
-version: 2
-cluster_name: grid
-token: 10000
-crypto_cipher: aes256
-crypto_hash: sha256
-}
-quorum {
-provider: corosync_votequorum
-two_node: 1
-}
-logging {
-to_syslog: yes
-}
-nodelist {
-node {
-name: c1
-nodeid: 1
-ring0_addr: 10.77.0.1
-}
-node {
-name: c2
-nodeid: 2
-ring0_addr: 10.77.0.2
-}
-}
-"""
+_COROSYNC_CONF = format_corosync_conf(
+    "grid", {"c1": ["10.77.0.1"], "c2": ["10.77.0.2"]}, timers=["token: 10000"], two_node=True, logging=TO_SYSLOG
+)
 # Its stop lasts while a service is on the machine, so a cluster that waits for it never finishes.
 _UNRELATED_UNIT = """[Unit]
 After=network.target
@@ -74,6 +53,24 @@ crm_attribute -n load-threshold -v 10000%
 crm_attribute -t rsc_defaults -n resource-stickiness -v 100
 crm_attribute -t op_defaults -n timeout -v 60s
 """
+
+
+def save_journals(machines: Containers | Machines, directory: Path, *, since: float = 0) -> None:
+    for node in CONTROLLERS:
+        journal = machines.ask(node, f"journalctl --merge -o short-precise --since @{since:.0f}")[1]
+        (directory / f"{node}.journal").write_text(journal)
+
+
+@contextlib.contextmanager
+def keeping_journals(machines: Containers | Machines, directory: Path) -> Iterator[None]:
+    """At the end, save the machines' journals and remove the machines."""
+    try:
+        yield
+    finally:
+        try:
+            save_journals(machines, directory)
+        finally:
+            machines.order("down")
 
 
 class Site:

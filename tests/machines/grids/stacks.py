@@ -25,12 +25,17 @@ def find_programs(checkout: Path) -> str:
 
 
 def plan_pair(
-    nodes: Sequence[str], checkout: Path | None, engine: str, networks: Sequence[str], heartbeat_networks: Sequence[str]
+    nodes: Sequence[str],
+    checkout: Path | None,
+    engine: str,
+    networks: Sequence[str],
+    heartbeat_networks: Sequence[str],
+    qdevice_host: str = "",
 ) -> LabPlan:
-    """Return the plan for quorate on this engine, or for Pacemaker if there is no checkout."""
+    """Return the plan for quorate on this engine, or for Pacemaker if there is no checkout. Only that has a qdevice."""
     options: dict[str, Any] = {"networks": networks, "heartbeat_networks": heartbeat_networks, "two_node": True}
     if not checkout:
-        plan = DefaultPeerStack().plan(nodes, **options)
+        plan = DefaultPeerStack().plan(nodes, qdevice_host=qdevice_host, **options)
         return dataclasses.replace(plan, environment={**plan.environment, "HOME": "/tmp"})
     stack = QuorateCorosyncStack() if engine == "corosync" else QuorateStack()
     plan = stack.plan(nodes, token_ms=TOKEN_MS_DEFAULT, like_production=True, **options)
