@@ -72,6 +72,18 @@ def test_a_wrong_command_is_found(text: str, mistake: str) -> None:
     assert [mistake in each for each in mistakes] == [True] * bool(mistake)
 
 
+def test_no_file_names_a_target_or_run_that_does_not_exist() -> None:
+    """The changelog is left out, because it describes earlier releases."""
+    argv = ["git", "grep", "-Ilw", "make", "--", ":!CHANGELOG.md"]
+    mistakes = [
+        f"{file}: make {command}: {mistake}"
+        for file in subprocess.check_output(argv, cwd=REPO_ROOT, text=True).splitlines()
+        for command in list_commands((REPO_ROOT / file).read_text())
+        if (mistake := find_mistake(command))
+    ]
+    assert mistakes == []
+
+
 def test_every_run_is_a_row_or_has_a_reason() -> None:
     matches = {pattern: fnmatch.filter(RUNS, pattern) for text in LEFT_OUT.values() for pattern in text.split()}
     assert [pattern for pattern, targets in matches.items() if not targets] == []
