@@ -65,7 +65,7 @@ def find_linked_files(page: Path) -> set[Path]:
 def test_a_shipped_page_links_only_to_shipped_files(root: Path) -> None:
     manual = (root / "usr/share/doc/quorate").resolve()
     links = {(page, target) for page in manual.rglob("*.md") for target in find_linked_files(page)}
-    assert (manual / "operate/upgrade-0.1.md", manual / "operate/upgrade.md") in links
+    assert (manual / "README.md", manual / "operate/upgrade.md") in links
     shipped_files = set(manual.rglob("*"))
     broken = sorted(f"{page.relative_to(manual)} -> {target}" for page, target in links if target not in shipped_files)
     assert not broken, "\n".join(broken)
