@@ -24,7 +24,6 @@ from tests.campaigns.random_faults.cluster import PlannedCluster
 from tests.campaigns.random_faults.plan import TABLE_RECIPES, WATCHDOG_MS, SeedPlan, single_service_configuration
 from tests.campaigns.random_faults.who_serves import SERVICE, SETTLE_TIME_S
 from tests.campaigns.shipped import SHORT_TOKEN_MS
-from tests.simulation.assumed_promises import with_assumed_promises
 from tests.unit.diagnosis.doctor.clusters import SETTINGS, WATCHDOG
 
 DEVICE_MS = 2_000
@@ -134,9 +133,8 @@ def test_the_forecast_holds_on_corosync(recipe: str, node_count: int) -> None:
     assert_close(*cut_power(ClusterWithoutEarlyOff(1, plan_for(recipe, node_count, 3_000, engine="corosync"))))
 
 
-@with_assumed_promises()
-def test_an_assumed_promise_counts_from_the_new_view() -> None:
-    plan = plan_for("majority-lapse", 3, TOKEN_MS_DEFAULT, failover_time="clean-stop")
+def test_the_forecast_holds_for_the_compatible_failover_time() -> None:
+    plan = plan_for("majority-lapse", 3, TOKEN_MS_DEFAULT, failover_time="compatible")
     assert_close(*cut_power(ClusterWithoutEarlyOff(1, plan)))
 
 

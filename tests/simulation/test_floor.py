@@ -58,7 +58,7 @@ def join_old_cluster(size: int = 2, *, is_alone_first: bool = False, **arguments
         site.boot(name, wait_s=10)
     before = stored_state(site, name)
     site.isolate()
-    site.boot(name, wait_s=45)
+    site.boot(name, wait_s=75)  # This includes its second attempt.
     assert not site.nodes[name].manager.situation.synced, "it has joined"
     assert_refuses(site, name, "n1")
     assert (site.fenced, site.service_events, site.owners) == ([], [], owners)
@@ -75,6 +75,15 @@ def test_a_new_node_stays_out_of_an_old_cluster_and_is_not_fenced(size: int, is_
 
 def test_no_watchdog_fires_when_a_new_node_stays_out() -> None:
     join_old_cluster(3, tables=WATCHDOG)
+
+
+def test_a_node_that_stays_out_joins_once_its_peer_is_upgraded() -> None:
+    site, name = old_cluster_without_last_node(2)
+    site.boot(name)
+    site.shut_down("n1")
+    site.install("n1", CURRENT)
+    site.boot("n1", wait_s=60)
+    assert site.nodes[name].manager.situation.online == ("n1", "n2") and len(site.owners) == 1 and not site.fenced
 
 
 def test_a_node_without_the_floor_is_caught() -> None:

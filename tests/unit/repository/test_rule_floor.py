@@ -40,12 +40,15 @@ def find_bad_gates(text: str, *, may_test_floor: bool = False) -> Iterator[str]:
                 yield ast.unparse(node)
 
 
-def list_allowed_floors(version: str, releases: list[str]) -> list[str]:
-    """Return the release before `version`. A version keeps its number until the next is cut, so it may be one too."""
-    earlier = [release for release in releases if _numbers(release)[:2] < _numbers(version)[:2]]
-    previous = max(earlier, key=_numbers)
-    same_series = [release for release in releases if _numbers(release)[:2] == _numbers(previous)[:2]]
-    return [*same_series, *(release for release in releases if _numbers(release)[:2] == _numbers(version)[:2])]
+def list_allowed_floors(version: str, releases: list[str], *, has_unreleased_changes: bool = False) -> list[str]:
+    """Return the releases of the series before `version`.
+
+    The number stays until the next release is cut. With unreleased changes, its own series may thus be the floor too.
+    """
+    own = _numbers(version)[:2]
+    previous = max(series for release in releases if (series := _numbers(release)[:2]) < own)
+    allowed = (previous, own) if has_unreleased_changes else (previous,)
+    return [release for release in releases if _numbers(release)[:2] in allowed]
 
 
 def _numbers(version: str) -> tuple[int, ...]:
@@ -80,9 +83,10 @@ def test_a_bad_gate_is_found(gate: str) -> None:
 def test_the_floor_is_the_release_before_this_one() -> None:
     changelog = (REPO_ROOT / "CHANGELOG.md").read_text()
     releases = re.findall(r"^## (\d+\.\d+\.\d+)", changelog, re.MULTILINE)
-    assert OLDEST_RELEASE in list_allowed_floors(__version__, releases), "raise the floor, and fold its gates"
+    floors = list_allowed_floors(__version__, releases, has_unreleased_changes="\n## Unreleased" in changelog)
+    assert OLDEST_RELEASE in floors, "raise the floor, and fold its gates"
 
 
 def test_the_floor_may_not_skip_a_release() -> None:
-    assert "0.5.0" in list_allowed_floors("0.6.0", ["0.6.0", "0.5.0", "0.4.0"])
+    assert list_allowed_floors("0.6.0", ["0.6.0", "0.5.0", "0.4.0"]) == ["0.5.0"]
     assert "0.5.0" not in list_allowed_floors("0.7.0", ["0.7.0", "0.6.0", "0.5.0"])

@@ -216,7 +216,7 @@ class ReplicationMachine(ViewChange):
             return  # the sender does not know that it is excluded
         match message:
             case entries.ShutdownDone() if is_own and self.refusal is Refusal.WITHDRAW:
-                self._leave_outdated_members(will_rejoin=not is_admitted_by_outdated(self._hellos))
+                self._leave_outdated_members(is_recorded=is_admitted_by_outdated(self._hellos))
             case Hello():
                 self._on_hello(sender, message)
             case Proceed():

@@ -58,6 +58,7 @@ from .unseen import resume_marks
 HELLO_DEADLINE_NS = 3 * SECOND  # after this much silence, the view continues without the missing hellos
 HELLO_TIMER = "replication-hello"
 REJOIN_NS = 10 * SECOND  # after this node has left a view with outdated members that have not recorded its shutdown
+RECORDED_REJOIN_NS = 60 * SECOND  # if they have recorded it: each attempt is a view change for their working cluster
 REJOIN_TIMER = "replication-rejoin"
 
 
@@ -294,15 +295,16 @@ class ViewChange(EntryLog):
         source = make_plan(self._hellos).source
         self._outputs += self_fence_effects(self.state, node, self.identity.boot_id, self._hellos, source)
         if self.refusal is Refusal.GIVE_UP:
-            self._leave_outdated_members(will_rejoin=True)
+            self._leave_outdated_members(is_recorded=False)
         return True
 
-    def _leave_outdated_members(self, *, will_rejoin: bool) -> None:
+    def _leave_outdated_members(self, *, is_recorded: bool) -> None:
+        """Leave the group, and join again later, because the outdated members may be upgraded meanwhile."""
         self._abandon_view()
         self.view = None
         self._outputs.append(fx.ToEngine(request=group.LeaveRequest()))
-        if will_rejoin:
-            self._outputs.append(fx.SetTimer(name=REJOIN_TIMER, at=self._now + REJOIN_NS))
+        delay_ns = RECORDED_REJOIN_NS if is_recorded else REJOIN_NS
+        self._outputs.append(fx.SetTimer(name=REJOIN_TIMER, at=self._now + delay_ns))
 
     def _idle_excluded_nodes(self) -> tuple[str, ...]:
         """Return the excluded members that run nothing, and therefore need no fencing."""

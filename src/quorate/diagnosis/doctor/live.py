@@ -16,11 +16,10 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.model.cib import Cib
-from quorate.model.cib.bundles import all_guest_nodes
-from quorate.model.cib.remotes import remote_names
 from quorate.model.cib.resolved import resolved
 from quorate.model.cib.status import get_attribute
 from quorate.model.messages import protocol
+from quorate.model.rule_versions import OLDEST_RELEASE
 from quorate.model.sentences import LocalizedText, Sentence, say, unpack_remedy, with_remedy
 from quorate.model.state import left_running
 from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
@@ -471,19 +470,15 @@ def _network_problems(running: RunningClusterFacts, names: list[str]) -> Iterato
 
 
 def _node_differences(facts: DoctorFacts, running: RunningClusterFacts) -> Iterator[Finding]:
-    remotes = remote_names(facts.cib) if facts.cib is not None else ()
-    for node in running.status.nodes if remotes else ():
-        if node.supports_remotes or facts.cib is None:
-            continue
-        # Remote nodes are configured, but this node's version of quorate does not support them.
-        code = "doctor.remotes-wait" if node.synced else "doctor.kept-out"
-        yield Finding(
-            code="versions-differ",
-            severity=Severity.UNSAFE,
-            location=say("doctor.all-nodes"),
-            remedy=say("doctor.finish-upgrade"),
-            problem=say(code, node=node.name, remote=min(all_guest_nodes(facts.cib.configuration) or remotes)),
-        )
+    for node in running.status.nodes:
+        if not node.supports_remotes:  # It is kept out, because its release is below the floor.
+            yield Finding(
+                code="versions-differ",
+                severity=Severity.UNSAFE,
+                location=say("doctor.all-nodes"),
+                remedy=say("doctor.finish-upgrade"),
+                problem=say("manager.release-too-old", node=node.name, release=OLDEST_RELEASE),
+            )
     versions = {running.status.node: running.status.version}
     versions |= {name: peer.version for name, peer in running.peers.items() if peer.version}
     versions |= running.status.remote_versions

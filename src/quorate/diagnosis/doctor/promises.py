@@ -26,7 +26,7 @@ from quorate.model.cib.options import literal_option_values
 from quorate.model.fencing.agents import WATCHDOG_AGENT
 from quorate.model.fencing.machines import is_hypervisor_device
 from quorate.model.messages.protocol import NodePromise
-from quorate.model.self_fencing.promises import CLEAN_STOP, FAILOVER_TIME, wait_ms
+from quorate.model.self_fencing.promises import CLEAN_STOP, COMPATIBLE, FAILOVER_TIME, wait_ms
 from quorate.model.self_fencing.watchdog_driver import SOFTDOG, whole_seconds
 from quorate.model.sentences import say
 
@@ -196,7 +196,7 @@ def _check_older_releases(facts: DoctorFacts) -> Iterator[Finding]:
     support promises.
     """
     for message in facts.running_cluster.status.banner_messages if facts.running_cluster is not None else ():
-        if message.code in ("promise.older-release", "promise.not-met"):
+        if message.code == "promise.not-met":
             nodes = message.fields["nodes"]
             yield Finding(
                 code="failover-time-unused",
@@ -257,7 +257,7 @@ def _check_slow_failover(
     """
     slow_promises = [entry for entry in promises if entry.promise.reason == CLEAN_STOP]
     has_device = protection.is_fencing_enabled and any(device.agent != WATCHDOG_AGENT for device in protection.devices)
-    is_explicit = any(text.lower() == CLEAN_STOP for text in literal_option_values(cib, FAILOVER_TIME))
+    is_explicit = any(text.lower() in (CLEAN_STOP, COMPATIBLE) for text in literal_option_values(cib, FAILOVER_TIME))
     if not slow_promises or is_explicit or (has_device and not nodes_with_only_bmcs(facts, protection)):
         return
     timing = timing_of(facts.settings)

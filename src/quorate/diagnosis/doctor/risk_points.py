@@ -142,7 +142,7 @@ def _update_points(reply: StatusReply) -> Iterator[HealthStatement]:
     for message in reply.banner_messages:
         if message.code.startswith("update."):
             description, step = problem_and_remedy(message)
-            level: Level = "warning" if message.code in ("update.is-stopped", "update.awaits-release") else "notice"
+            level: Level = "warning" if message.code == "update.is-stopped" else "notice"
             yield HealthStatement(
                 level=level,
                 message=say("cluster.update", what=description),

@@ -370,7 +370,7 @@ class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
     presence: str = ""
     # The wall-clock second at which the replying node lost contact with it; 0 if it is not lost.
     lost_at: int = 0
-    supports_remotes: bool = msgspec.field(default=True, name="knows_remotes")  # Its release supports remote nodes.
+    supports_remotes: bool = msgspec.field(default=True, name="knows_remotes")  # False below the floor.
     # Its release can tell a peer's `quorate reload` (a restart that leaves the services running) from a failure.
     supports_handovers: bool = msgspec.field(default=False, name="knows_handovers")
     # It can be asked which services it could start, as a drill (a planned failover test) needs.

@@ -33,6 +33,7 @@ RETIRED_CODES = (
     "findings.address-no-lifetime",
     "findings.watchdog-short",
     "manager.node-after-node",
+    "reasons.older",
     "reasons.rc",
     "reasons.rc-why",
     "reports.address-restored",
@@ -115,12 +116,6 @@ def message_or_fallback(message: object, text: str) -> LocalizedText:
     except (LookupError, TypeError, ValueError, AttributeError, ImportError, RecursionError):
         return text
     return message
-
-
-# The old name of `message_or_fallback`, which must stay. A daemon that keeps running across an upgrade has the old
-# version of this module in memory, and may then load the new `model.entries`. So `model.entries` uses the name that
-# both versions have.
-readable = message_or_fallback
 
 
 def template_fields(template: str) -> set[str]:

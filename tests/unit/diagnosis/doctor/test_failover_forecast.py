@@ -91,8 +91,8 @@ def test_the_time_is_unknown_without_a_cib_and_for_a_remote_node() -> None:
         (HELD, "auto", 35),
         (SHORT_TOKEN + ARBITRATED + DELAY, "auto", 10),
         (SHORT_TOKEN + ARBITRATED + LONG_DELAY, "auto", 301),
-        (three(), "compatible", 80),
-        (three(), "clean-stop", 80),
+        (three(), "compatible", 39),
+        (three(), "clean-stop", 39),
     ],
 )
 def test_the_doctor_quotes_the_whole_time(settings: str, failover_time: str, seconds: int) -> None:

@@ -82,7 +82,7 @@ CASES = [
     ("failover-slow", A, fenced(*BMCS, failover_time="auto")),
     ("failover-time-short", W, fenced(failover_time="3s")),
     ("failover-time-database", A, fenced(primitive("db", "", "ocf:heartbeat:pgsql"), failover_time="auto")),
-    ("failover-time-unused", A, stated(banner_messages=(say("promise.older-release", nodes=("n2",)),))),
+    ("failover-time-unused", A, stated(banner_messages=(say("promise.not-met", nodes=("n2",)),))),
     ("renewal-late", W, stated(renewal_gap_ms=4_000)),
     ("renewal-late", W, stated(peer=PeerFacts(version="1", renewal_gap_ms=3_500))),
     ("watchdog-not-fencing", A, fenced(stonith_enabled="false")),

@@ -235,8 +235,6 @@ SENTENCES: Mapping[str, str] = {
     "path-down": "在链路 {link} 上收不到 {peer} 的信号：少了一条路径，下一次故障可能会使节点分离",
     "look-at-cable": "检查网线、网卡和交换机；链路中断几秒之后，日志中会有原因",
     "versions-differ": "各节点运行不同的版本（{versions}）；它们按其中最旧的版本协同工作",
-    "remotes-wait": "{node} 运行较旧的版本，不支持本集群的远程节点或 bundle：升级之前不会连接 {remote}",
-    "kept-out": "{node} 运行较旧的版本，不支持本集群的远程节点或 bundle：它不能加入集群",
     "finish-upgrade": "逐个节点完成升级",
     "clock-ahead": "{peer} 的时钟比 {node} 快 {seconds:.0f} 秒" + _CLOCK,
     "clock-behind": "{peer} 的时钟比 {node} 慢 {seconds:.0f} 秒" + _CLOCK,

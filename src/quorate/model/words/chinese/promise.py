@@ -46,10 +46,6 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-device": "{node} 的看门狗无法启用，它只能靠软件自我隔离；内核挂起时这没有作用。\n原因见 {node} 的日志",
     "still-bound": "{nodes:listed} 失联时仍会自行重启：多数票还没有记录这项更改",
-    "older-release": (
-        "{nodes:listed} 运行的是旧版本，"
-        "因此 failover-time 还不起作用，各节点自我隔离的承诺也不会放宽。\n请升级 {nodes:listed}"
-    ),
     "not-met": "{nodes:listed} 还没有以此版本加入集群，因此 failover-time 不起作用。\n请启动或升级 {nodes:listed}",
     "not-released": "更改已完成，但 {nodes:listed} 失联时仍会自行重启：多数票还没有记录它。\n继续之前请查看 `crm status`",
     "refused-short": (

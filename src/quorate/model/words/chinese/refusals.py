@@ -127,8 +127,6 @@ SENTENCES: Mapping[str, str] = {
     "engine-not-met": "各节点未能在 {meet_ms:seconds}内通过 {engine} 组成集群；已恢复使用 {former}，详情见日志",
     "engine-missed": "{nodes:row} 未能在 {meet_ms:seconds}内通过 {engine} 加入集群；已恢复使用 {former}，详情见日志",
     "name-taken": "{node} 是集群成员；远程节点需要自己的名称",
-    "knows-no-bundles": "{resource} 将在 bundle 内运行，而 {nodes:row} 运行的旧版本不支持；请先升级",
-    "knows-no-remote": "{node} 将是远程节点，而 {nodes:row} 运行的旧版本不支持远程节点；请先升级",
     "no-settings": "这不是有效的设置：{error}",
     "unset": "没有设置属性 {name!r}",
     "unset-on": "{node} 上没有设置属性 {name!r}",

@@ -19,7 +19,6 @@ SENTENCES: Mapping[str, str] = {
     "finishing": "服务正在回到配置要求的位置",
     "and-then-ends": "{doing}；{node} 回来后本次更新即结束",
     "awaits-window": "更新正在等待时间窗口 {window}",
-    "awaits-release": "更新正在等待，因为 {nodes:listed} 的版本太旧。\n请在那里升级，或输入 `quorate update abandon`",
     "is-held": "更新已暂停，{count} 个节点中已完成 {done} 个。\n查看之后，请输入 `quorate update resume`",
     "is-stopped": "更新已停止：{cause}{left}。\n请先修复，再输入 `quorate update resume` 或 `quorate update abandon`",
     "stays-empty": "。{node} 不接收服务",

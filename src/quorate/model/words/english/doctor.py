@@ -450,14 +450,6 @@ SENTENCES: Mapping[str, str] = {
     "versions-differ": (
         "The nodes run different releases ({versions}); they work together with the features of the oldest"
     ),
-    "remotes-wait": (  # remote nodes wait for an upgrade
-        "{node} runs an older release, which does not support the cluster's remote nodes or bundles: {remote} is "
-        "not connected until it is upgraded"
-    ),
-    "kept-out": (  # an older node is refused
-        "{node} runs an older release, which does not support the cluster's remote nodes or bundles: it is not "
-        "admitted to the cluster"
-    ),
     "finish-upgrade": "Finish the upgrade, one node at a time",
     "clock-ahead": (
         "The clock of {peer} is {seconds:.0f} s ahead of that of {node}: log timestamps do not match, and rules "

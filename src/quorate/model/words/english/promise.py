@@ -70,10 +70,6 @@ SENTENCES: Mapping[str, str] = {
     "still-bound": (  # A node keeps its old promise until a majority has recorded the new, weaker one.
         "{nodes:listed} still {nodes:resets itself|reset themselves} if cut off: a majority of the votes has not recorded the change yet"
     ),
-    "older-release": (
-        "{nodes:listed} {nodes:runs|run} an earlier release, so failover-time has no effect yet and the nodes' promises to self-fence "
-        "do not become weaker. \nUpgrade {nodes:listed}"
-    ),
     "not-met": (
         "{nodes:listed} {nodes:has|have} not joined with this release yet, so failover-time has no effect. "
         "\nStart or upgrade {nodes:listed}"

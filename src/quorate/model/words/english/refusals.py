@@ -215,13 +215,6 @@ SENTENCES: Mapping[str, str] = {
         "logs say more"
     ),
     "name-taken": "{node} is a member of the cluster; a remote node needs a name of its own",
-    "knows-no-bundles": (
-        "{resource} would run inside a bundle, and {nodes:spaced} runs an older release, which cannot do that; upgrade it first"
-    ),
-    "knows-no-remote": (
-        "{node} would be a remote node, and {nodes:spaced} runs an older release, which does not support remote "
-        "nodes; upgrade it first"
-    ),
     "no-settings": "these are no settings: {error}",  # the settings cannot be decoded
     "unset": "attribute {name!r} is not set",
     "unset-on": "attribute {name!r} is not set on {node}",

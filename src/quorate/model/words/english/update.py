@@ -31,10 +31,6 @@ SENTENCES: Mapping[str, str] = {
     # {window} is the configured maintenance window
     "awaits-window": "An update waits for its window, {window}",
     # some nodes run a quorate version that is too old for this update
-    "awaits-release": (
-        "An update waits, because the release of {nodes:listed} is too old for it. \nUpgrade there, or run "
-        "`quorate update abandon`"
-    ),
     "is-held": (
         "An update is paused after {done} of {count} nodes. \nWhen you have checked them, run `quorate update resume`"
     ),
