@@ -55,11 +55,12 @@ def secret_in(data: bytes) -> str:
 
 def decode_text(data: bytes, *, errors: str = "strict") -> str:
     """Decode any text without altering it. `errors` handles invalid bytes, as in `bytes.decode`. Raises NotText."""
+    # UTF-16 without a mark would be taken for UTF-8, and UTF-32 for one of the two.
+    if b"\0" in data[:2] or data[2:4] == b"\0\0":
+        raise NotText(say("mistakes.no-mark"))
     try:
         text, _ = webencodings.decode(data, webencodings.UTF8, errors)
     except UnicodeDecodeError as error:
         place = len(data) - len(error.object) + error.start  # The error does not count the byte order mark.
         raise NotText(say("mistakes.no-encoding", place=place, encoding=error.encoding.upper())) from None
-    if "\0" in text[:2]:  # UTF-16 without a mark passes for UTF-8, and UTF-32 for UTF-16.
-        raise NotText(say("mistakes.no-mark"))
     return text

@@ -111,7 +111,8 @@ def test_no_reader_takes_editor_residue_for_a_part_of_the_secret(reader: str, sa
         ("s3cret".encode("utf-16")[:-1], "byte 12 is not UTF-16"),
         ("s3cret".encode("utf-16-be"), "UTF-16 without a byte order mark"),
         ("\ufeffs3cret".encode("utf-32-le"), "is UTF-32"),
-        ("\ufeffs3cret".encode("utf-32-be"), "byte 2 is not UTF-8"),
+        ("\ufeffs3cret".encode("utf-32-be"), "is UTF-32"),
+        ("s3crät".encode("utf-16-le"), "UTF-16 without a byte order mark"),
     ],
 )
 def test_a_secret_in_another_encoding_is_refused(saved: bytes, cause: str):
