@@ -273,9 +273,7 @@ class ViewChangeProtocol:
         if self._wrongly_dropped_members(self._desired_members, now):
             return None
         is_agreed = self._neighbourhood.do_members_agree(self._desired_members)
-        pace_ns = self._configuration.pace_ns
-        hold_ns = (configuration.hold_down_ns + self._detection_skew_ns()) * pace_ns // configuration.pace_ns
-        hold_until = self._desired_since + hold_ns
+        hold_until = self._desired_since + configuration.hold_down_ns + self._detection_skew_ns()
         if view is None and len(self._desired_members) < len(configuration.nodes):
             others_in_view = any(
                 self._neighbourhood.view_of(NodeId(node)) != wire.NO_VIEW_KEY
@@ -283,7 +281,7 @@ class ViewChangeProtocol:
                 if node != self._own_id
             )
             if not others_in_view:
-                hold_until = max(hold_until, self._started_at + pace_ns)
+                hold_until = max(hold_until, self._started_at + configuration.pace_ns)
                 is_agreed = False
         due_at = now if is_agreed or self._should_skip_hold_down else hold_until
         stored_at = self.reservation.usable_at(self.view_counter + 1, configuration.counter_wait_ns)
