@@ -180,7 +180,6 @@ EXTENDED = {
     "simulation/test_daily.py": r"caught\[(?:requires-ignored|reload-forgets|waits-for-the-slow)|any_hash_seed",
     "simulation/test_defences.py": r"as_the_page_says\[(?!fencing)",
     "simulation/test_dying_units.py": r"mutant|loop|after_its_start\[.*(broken|-[12]\])",
-    "simulation/test_former_turns.py": "late_active_node|both_are_paused|one_direction|several_agent_runs",
     "simulation/test_group.py": (
         r"thirty_two_nodes|heartbeats_cost_a_node|caught\[(?:sleeper|left-for|late-|deaf|own-pace|resend)"
         "|general_loss_and_reordering"
