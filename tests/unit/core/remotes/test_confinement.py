@@ -12,10 +12,8 @@ import pytest
 from quorate.core import events as ev
 from quorate.core.remotes import rights
 from quorate.core.replication import guard
-from quorate.core.replication.apply import ApplyContext, apply_entry
-from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.private import get_any_attribute
+from quorate.model.cib.private import get_any_attribute, set_private_attribute
 from quorate.model.cib.update_marks import property_set_xml
 from quorate.model.messages import protocol, remote
 from quorate.model.sentences import LocalizedText, say
@@ -27,7 +25,6 @@ from tests.unit.core.remotes.rights_helpers import ask, attribute, node, on_node
 __all__ = ["node"]
 
 NESTED = '{"x":' + "[" * 3000
-EARLIER = ApplyContext(feature_set="3.16.1", can_commit_configuration=True, version=9)
 
 
 def set_on_member(
@@ -43,9 +40,9 @@ def public(node: ManagerRig, name: str, on: str = "n1") -> str | None:
     return status.get_attribute(node.manager.state.cib, on, name)
 
 
-def apply_as_earlier_release(node: ManagerRig, on: str, name: str, *, private: bool) -> None:
-    update = entries.AttributeUpdate(request_id="", node=on, name=name, value="7", private=private)
-    assert apply_entry(node.manager.state, update, EARLIER).rc == 0
+def hide_as_earlier_release(node: ManagerRig, on: str, name: str) -> None:
+    """Store what a mixed cluster has left behind, in which a remote node could make a name private on members."""
+    assert set_private_attribute(node.manager.state.cib, on, name, "7")
 
 
 @pytest.mark.parametrize("name", ["pingd", "terminate", "standby", "master-db", "#health-disk", "#watchdog-unarmed"])
@@ -69,9 +66,9 @@ def test_its_public_attribute_stays_private_on_members(node: ManagerRig) -> None
 
 
 def test_a_name_that_it_has_hidden_before_the_upgrade_is_public_when_it_is_set_again(node: ManagerRig) -> None:
-    apply_as_earlier_release(node, "far", "pingd", private=True)
-    apply_as_earlier_release(node, "n1", "pingd", private=False)
-    assert public(node, "pingd") is None  # replicas of both releases apply these entries alike
+    hide_as_earlier_release(node, "far", "pingd")
+    hide_as_earlier_release(node, "n1", "pingd")
+    assert public(node, "pingd") is None
     set_on_member(node, "pingd", "7")
     assert public(node, "pingd") == "7"
 
@@ -79,15 +76,15 @@ def test_a_name_that_it_has_hidden_before_the_upgrade_is_public_when_it_is_set_a
 def test_a_new_view_publishes_what_it_has_hidden_and_nothing_else(node: ManagerRig) -> None:
     set_on_member(node, "cookie", private=True)
     for name in ("pingd", "cookie", "#left-running"):
-        apply_as_earlier_release(node, "far", name, private=True)
-        apply_as_earlier_release(node, "n1", name, private=False)
+        hide_as_earlier_release(node, "far", name)
+        hide_as_earlier_release(node, "n1", name)
     node.form()
     assert [public(node, name) for name in ("pingd", "cookie", "#left-running")] == ["7", None, None]
 
 
 def test_a_report_of_disabled_parts_from_a_rolling_upgrade_stays_private(node: ManagerRig) -> None:
     for on in ("far", "n1"):
-        apply_as_earlier_release(node, on, "#disabled-parts", private=True)
+        hide_as_earlier_release(node, on, "#disabled-parts")
     node.form()
     assert public(node, "#disabled-parts") is None
 
