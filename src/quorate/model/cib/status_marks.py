@@ -36,7 +36,7 @@ SHUTDOWN_LOCK_META = "shutdown_lock"
 
 LOGGED_SINCE_BOOT_ATTRIBUTE = "followed-since-boot"  # An attribute of a node_state.
 NEVER_SEEN_ATTRIBUTE = "never-seen"  # An attribute of an operation record.
-# Replaces `NEVER_SEEN_ATTRIBUTE` while a node of an earlier release is in the cluster. Only the scheduler uses it.
+# What a mixed cluster of earlier releases has made of `NEVER_SEEN_ATTRIBUTE`. Each new view renames it back.
 NEVER_SEEN_SUSPENDED_ATTRIBUTE = "never-seen-before"
 # Two more attributes of a never-seen record: how often the agent was retried since its stop failed, and when it was
 # last retried (in seconds of the DC's clock).
