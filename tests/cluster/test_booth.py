@@ -24,7 +24,9 @@ from .live import LiveLab, plan_cluster, retrying
 BOOTH = str(REPO_ROOT / "build/booth")  # tests/machines/packages.sh unpacks the packages here.
 pytestmark = [
     pytest.mark.namespaces,
-    pytest.mark.skipif(not os.path.exists(f"{BOOTH}/usr/sbin/boothd"), reason="needs booth: make soak ONLY=files PART=booth"),
+    pytest.mark.skipif(
+        not os.path.exists(f"{BOOTH}/usr/sbin/boothd"), reason="needs booth: make soak ONLY=files PART=booth"
+    ),
 ]
 
 SITES = {"10.77.0.101": ("a1", "a2"), "10.77.0.102": ("b1", "b2")}

@@ -224,7 +224,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
     at: int = 0  # Wall-clock seconds at the origin, for cib-last-written.
     command: str = ""  # The command as it was typed, without secrets, for the history.
     groups: tuple[str, ...] = ()  # The user's groups at the origin. Every node evaluates the ACLs with them.
-    # It is `forced` only as far as it changes harmless services. This needs the rule version `HEALING`.
+    # It is `forced` only as far as it changes harmless services.
     is_provisional: bool | msgspec.UnsetType = msgspec.UNSET
 
     @property
@@ -313,7 +313,7 @@ class ServiceEvent(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     age_ms: int  # Its age when the result was made. An age is used because the nodes' clocks may differ.
     is_confirmed: bool  # A monitor ran at once and failed. Otherwise the service may have failed later.
     is_early: bool = False  # The failure counts ahead of the regular monitor (`core/executor/bursts`).
-    is_repeat: bool = False  # It closely follows such a failure. From `PATIENCE` on, it adds nothing to the fail count.
+    is_repeat: bool = False  # It closely follows such a failure. It adds nothing to the fail count.
     # If set, the service is back and its failure was never logged. It was last seen down this long after the event.
     down_ms: int | None = None
 

@@ -108,7 +108,7 @@ class CrossedCluster(SimulatedCluster):
         if failover_time := FAILOVER_TIMES[plan.failover_time]:
             options["failover-time"] = failover_time
         if plan.failover_time == "time-compatible" and "stonith-watchdog-timeout" in options:
-            # Earlier releases wait no longer, so this must cover the token and a lease (docs/operate/upgrade.md).
+            # The manual of 0.5.0 told the users of that value to raise this.
             options["stonith-watchdog-timeout"] = "40s"
         remotes = [REMOTE_NODE_NAME] if self.workload.has_remote else []
         cib = format_cib(names, [self.piece], options, stickiness=100, remotes=remotes)

@@ -18,8 +18,8 @@ from tests.campaigns.runner import ScenarioMutant, bug_applied, parse_options, r
 from .mutants import BUGS
 from .run import EXTENTS, TROUBLES, WRITERS, DiskRun
 
-_ASSUMED_TIME = "time-compatible"  # With assumed promises, a node with a bad disk leaves.
-VALUES = (*TROUBLES, *EXTENTS, *WRITERS, PLAIN_PAIR, *(value for value in crossed.VALUES if value != _ASSUMED_TIME))
+_ALIAS_TIME = "time-compatible"  # It is only another name of `clean-stop`.
+VALUES = (*TROUBLES, *EXTENTS, *WRITERS, PLAIN_PAIR, *(value for value in crossed.VALUES if value != _ALIAS_TIME))
 # Each of these sets replaces its dimension in a share of the seeds, unless the user has chosen a value there.
 _FAVOURITES = (
     ("voters", 0.3, (PLAIN_PAIR,)),
@@ -41,7 +41,7 @@ def run_seed(
         rng.choice([name for name in names if name in values] or names) for names in (TROUBLES, EXTENTS, WRITERS)
     )
     plan = crossed.draw_plan(seed, values)
-    if plan.failover_time == _ASSUMED_TIME:
+    if plan.failover_time == _ALIAS_TIME:
         plan = msgspec.structs.replace(plan, failover_time="time-unset")
     if PLAIN_PAIR in values:
         faults = tuple(fault for fault in plan.faults if not fault.startswith("arbiter-"))

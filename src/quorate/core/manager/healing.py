@@ -162,7 +162,6 @@ class Healer(ManagerPart):
         attributes = status.transient_attributes(cib, node)
         self._adopt_failures(attributes, now)
         if self._recoveries and self._conditions is None:
-            # When an older member joins, the marks are withdrawn.
             self._conditions = find_conditions(cib, node, moment.wall) if self._is_enabled else {}
         for name, recovery in list(self._recoveries.items()):
             condition = (self._conditions or {}).get(name)

@@ -6,8 +6,7 @@ steps. This module decides when to ask for the next one.
 The update state is one `Updates` object, stored as a property set in the CIB. Its `serial` increases with each write,
 and its `run` is the rolling update in progress.
 
-No step is written while any member runs a quorate release that is too old to store the update state. While no update
-runs and no node waits for a reboot, this module sets no timer and writes nothing to the replicated log.
+While no update runs and no node waits for a reboot, this module sets no timer and writes nothing to the replicated log.
 """
 
 from __future__ import annotations

@@ -54,10 +54,8 @@ from .promise_status import failover_time_refusal
 from .queries import ClientQueries
 from .whole_documents import without_saved_status
 
-# A change must not add a remote or guest node if a member has the same name, or if a member's quorate version does not
-# support such nodes. The containers of a bundle with a primitive inside are guest nodes too. Neither refusal can be
-# overridden by force. An older member would consider the resources on a remote node stopped, and as DC it would start
-# them a second time.
+# A change must not add a remote or guest node if a member has the same name, even by force. The containers of a bundle
+# with a primitive inside are guest nodes too.
 
 
 _REMOTE_NODE_KEYWORDS = (b"remote", b"bundle")  # a change that contains none of these adds no remote or guest node
