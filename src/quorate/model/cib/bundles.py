@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from quorate.model.values import parse_digits
 
-from .document import Cib, Element
+from .document import Element
 
 RUNTIMES = ("docker", "podman", "rkt")
 INSTANCES_MAX = 256  # Per clone or bundle, unless the cluster has more nodes.
@@ -86,8 +86,3 @@ def host_control_port(bundle: Element) -> str:
     if network is None or network.get("ip-range-start") or bundle.find("primitive") is None:
         return ""
     return network.get("control-port", "")
-
-
-def has_guest_nodes(cib: Cib) -> bool:
-    resources = cib.section("resources")
-    return resources is not None and resources.find("bundle/primitive") is not None

@@ -51,11 +51,6 @@ def get_any_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_
     return status.get_attribute(cib, node, name, set_type) if pair is None else pair.get("value")
 
 
-def _exists_on_any_node(cib: Cib, set_path: str, name: str) -> bool:
-    text = status.xml_text(name)
-    return any(pair.get("name") == text for pair in cib.status.iterfind(f"node_state/{set_path}/nvpair"))
-
-
 def is_private_on(cib: Cib, node: str, name: str) -> bool:
     """Return whether an attribute is private on this node."""
     return _find_private_pair(cib, node, name) is not None or bool(

@@ -190,11 +190,6 @@ class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
         limit = _parse_int(self.options.get("pcmk_action_limit"), 1)
         return 0 if limit < 0 else max(1, limit)
 
-    @property
-    def has_delay(self) -> bool:
-        """Return whether the device has a fencing delay, which prevents two nodes from fencing each other."""
-        return any(self.options.get(name, "").strip() not in ("", "0", "0s") for name in DELAY_OPTIONS)
-
     def delay_bounds_ms(self, node: str) -> tuple[int, int]:
         """Return the minimum and maximum delay before this device fences `node`."""
         base = _delay_ms(self.options.get("pcmk_delay_base"), node)

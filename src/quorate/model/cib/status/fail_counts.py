@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from quorate.model.dates.time import parse_interval_ms
 from quorate.model.options import operation_option_value
 from quorate.model.return_codes import OCF_REFUSED
 
-from ..document import Cib, Element
+from ..document import Cib
 from ..options import options_at
 from ..resolved import resolved
 from .attributes import get_attribute, set_attribute
@@ -73,19 +71,3 @@ def _effective_on_fail(cib: Cib, result: ActionResult) -> str | None:
     resolver = resolved(cib, result.changed_at)
     resource = resolver.find(result.resource) or resolver.unconfigured_resource()
     return resource.operation_meta(result.operation, result.interval_ms).get("on-fail")
-
-
-def _configured_primitive(cib: Cib, resource: str) -> Element | None:
-    element = next(iter(cib.ids().get(resource) or cib.ids().get(resource.rpartition(":")[0]) or ()), None)
-    return element if element is not None and element.tag == "primitive" else None
-
-
-def _pair_value(pairs: Iterator[Element], name: str) -> str | None:
-    return next((pair.get("value") for pair in pairs if pair.get("name") == name), None)
-
-
-def _has_interval(operation: Element, interval_ms: int) -> bool:
-    try:
-        return parse_interval_ms(operation.get("interval"), 0) == interval_ms
-    except ValueError:
-        return False
