@@ -23,8 +23,8 @@ import msgspec
 from quorate.model.encoding.decoding import decoded
 from quorate.model.ids import ViewId
 from quorate.model.self_fencing.promises import Promise
-from quorate.model.sentences import Sentence
-from quorate.model.words import message_or_fallback
+from quorate.model.sentences import LocalizedText, Sentence
+from quorate.model.words import in_words, message_or_fallback
 
 # The epochs of views with a majority are multiples of this. Other views get the consecutive epochs in between.
 MAJORITY_STEP = 1_000_000
@@ -418,6 +418,25 @@ class FenceRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fence"):
     @property
     def why(self) -> Sentence | str:
         return message_or_fallback(self.localized_reason, self.cause)
+
+    def result_without_device(
+        self, reason: LocalizedText, at: int, *, unknown: bool = False, is_obsolete: bool = False
+    ) -> FenceResult:
+        """Return an unconfirmed result that closes this request, although no device has answered."""
+        return FenceResult(
+            id=self.id,
+            target=self.target,
+            boot_id=self.boot_id,
+            action=self.action,
+            executor=self.executor,
+            device="",
+            confirmed=False,
+            unknown=unknown,
+            is_obsolete=is_obsolete,
+            reason=in_words(reason),
+            at=at,
+            localized_reason=localized_field(reason),
+        )
 
 
 class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):

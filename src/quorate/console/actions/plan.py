@@ -60,7 +60,7 @@ from ..cluster import CommandRefused
 from ..reading.status import digest
 from ..reading.texts import effect_text, mask_secrets, message_text, plain_text
 from ..values import Answer, ConfirmOff, ConsoleAction, Effects, Fence, Level, Maintenance, Move, Text
-from .trial import ExtraRequest, command_of, difference_between, dry_run_command, history_cleared_entry, patch_log_entry
+from .trial import ExtraRequest, command_of, difference_between, dry_run_command, patch_log_entry
 
 # Findings that the doctor (the configuration checker) would report for the new configuration but not for the current
 # one.
@@ -341,7 +341,7 @@ def effects_of(
         if isinstance(request, protocol.AttributeSet):
             status.set_attribute(full_cib, request.node or context.full_status.node, request.name, request.value)
         else:
-            clear_history(full_cib, history_cleared_entry(request))
+            clear_history(full_cib, changes.history_cleared_entry(request))
     preview = preview_event(
         context.live_state(), CibChanges(cib=full_cib), recorded_durations=context.recorded_durations
     )
@@ -364,7 +364,7 @@ def _check_change(context: PlanContext, full_cib: Cib, patch: bytes, extra_reque
         if isinstance(refusal, changes.ChangeRefusal):
             break
         if isinstance(extra_request, protocol.ClearHistory):
-            refusal = changes.cleanup_refusal(full_cib, history_cleared_entry(extra_request), user, groups, now)
+            refusal = changes.cleanup_refusal(full_cib, changes.history_cleared_entry(extra_request), user, groups, now)
         elif acl.is_restricted(full_cib, user, now):
             refusal = changes.ChangeRefusal(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=user))
     if isinstance(refusal, changes.ChangeRefusal) and refusal.rc:

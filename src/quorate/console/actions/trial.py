@@ -13,6 +13,7 @@ import re
 import msgspec
 from lxml import etree
 
+from quorate.core.access.changes import history_cleared_entry
 from quorate.core.replication.apply import cib_operation_for
 from quorate.core.replication.guard import apply_guarded
 from quorate.core.replication.stored import apply_stored_change
@@ -183,18 +184,6 @@ class DryRunConnection:
         )
         outcome = apply_guarded(self.cib, cib_operation_for(entry))
         return protocol.Reply(serial=request.serial, rc=outcome.rc, message=outcome.message)
-
-
-def history_cleared_entry(request: protocol.ClearHistory) -> entries.HistoryCleared:
-    """Return the log entry that the manager would create for a request to clear the operation history."""
-    return entries.HistoryCleared(
-        request_id=request.request,
-        node=request.node,
-        resource=request.resource,
-        operation=request.operation,
-        interval_ms=request.interval_ms,
-        failures_only=request.failures_only,
-    )
 
 
 class DryRunResult(msgspec.Struct, frozen=True, kw_only=True):

@@ -66,6 +66,18 @@ def slow_search_refusal(search: str) -> ChangeRefusal:
     return ChangeRefusal(RC_USAGE, say("refusals.slow-search", search=search[:200]))
 
 
+def history_cleared_entry(request: protocol.ClearHistory) -> entries.HistoryCleared:
+    """Return the log entry for a request to clear the operation history."""
+    return entries.HistoryCleared(
+        request_id=request.request,
+        node=request.node,
+        resource=request.resource,
+        operation=request.operation,
+        interval_ms=request.interval_ms,
+        failures_only=request.failures_only,
+    )
+
+
 def cleanup_refusal(
     cib: Cib, cleanup_entry: entries.HistoryCleared, user: str, groups: tuple[str, ...], wall_time: int
 ) -> ChangeRefusal | None:

@@ -9,7 +9,6 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import LocalizedText, say
-from quorate.model.words import in_words
 
 from .due_requests import LOST_RETRY_NS
 from .wall import WallTime
@@ -85,16 +84,4 @@ class RequestExpiry:
             self._effects.set_timer(EXPIRY_TIMER, min(times))
 
     def _unknown_result(self, request: entries.FenceRequest, reason: LocalizedText, now: int) -> entries.FenceResult:
-        return entries.FenceResult(
-            id=request.id,
-            target=request.target,
-            boot_id=request.boot_id,
-            action=request.action,
-            executor=request.executor,
-            device="",
-            confirmed=False,
-            unknown=True,
-            reason=in_words(reason),
-            at=self._wall.seconds(now),
-            localized_reason=entries.localized_field(reason),  # The reason as a localized message.
-        )
+        return request.result_without_device(reason, self._wall.seconds(now), unknown=True)

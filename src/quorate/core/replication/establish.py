@@ -22,7 +22,6 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence, stop_evidence
-from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.confirmed_nodes import read_confirmed_nodes, write_confirmed_nodes
 from quorate.model.cib.cores import record_cores
@@ -44,7 +43,6 @@ from quorate.model.rule_versions import RULES
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import agreed_settings, is_configured_node
 from quorate.model.values import parse_digits
-from quorate.model.words import in_words
 
 from .apply import (
     drop_pending_actions,
@@ -457,20 +455,7 @@ def _void_obsolete_fencings(state: ReplicatedState, hello: Hello, running_keys: 
         elif request.executor == hello.node and key not in hello.running:
             cause = say("reasons.not-committed")
         if cause:
-            result = entries.FenceResult(
-                id=request.id,
-                target=request.target,
-                boot_id=request.boot_id,
-                action=request.action,
-                executor=request.executor,
-                device="",
-                confirmed=False,
-                is_obsolete=True,
-                reason=in_words(cause),
-                at=request.at,
-                localized_reason=entries.localized_field(cause),  # `reason` as a localized message
-            )
-            fence.result = result
+            fence.result = request.result_without_device(cause, request.at, is_obsolete=True)
 
 
 def _mark_rebooted_lost(state: ReplicatedState) -> None:

@@ -372,14 +372,7 @@ class ClientWrites:
         return self._logged_requests.submit(event, key, entry, now)
 
     def clear_history(self, event: ev.Asked, request: protocol.ClearHistory, now: int) -> list[ManagerOutput]:
-        entry = entries.HistoryCleared(
-            request_id=request.request,
-            node=request.node,
-            resource=request.resource,
-            operation=request.operation,
-            interval_ms=request.interval_ms,
-            failures_only=request.failures_only,
-        )
+        entry = changes.history_cleared_entry(request)
         cluster = self._cluster
         if refusal := changes.cleanup_refusal(cluster.state.cib, entry, event.user, event.groups, cluster.wall_time):
             return [reply_to_request(event, rc=refusal.rc, message=refusal.message)]
