@@ -165,10 +165,8 @@ def test_the_disks_get_one_fence_device_with_enough_time(node, agent, disk_count
     devices = [device for device in read_devices(node.first_cib()) if device.agent == "fence_quorate_disk"]
     assert {device.id: device.parameters for device in devices} == {"fence": parameters}
     for device in devices:
-        assert set(device.hosts) == {"n1", "n2"} and device.delay_bounds_ms("n1") == device.delay_bounds_ms("n2") == (
-            0,
-            0,
-        )
+        assert set(device.hosts) == {"n1", "n2"}
+        assert device.delay_bounds_ms("n1") == device.delay_bounds_ms("n2") == (0, 0)
         times = disk_timing.DiskTimeouts(
             token_ms=settings.token_ms, watchdog_ms=20_000, fence_timeout_ms=device.action_timeout_ms("reboot", 12_000)
         )
