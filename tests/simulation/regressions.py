@@ -20,7 +20,9 @@ from quorate.core.addresses.probing import Purpose
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.lost_nodes import waits
 from quorate.core.lost_nodes.engine_restarts import EngineRestarts
+from quorate.core.lost_nodes.manager_grace import ManagerGrace
 from quorate.core.lost_nodes.outlook import HOLD_RULES, Actor, HoldReason
+from quorate.core.lost_nodes.rejoin import RejoinWait
 from quorate.core.manager import waiting_for
 from quorate.core.manager.waiting_for import WaitReporter
 from quorate.core.membership.neighbourhood import Neighbourhood
@@ -234,9 +236,18 @@ def shift_shown_holds(shift_ns: int) -> Mutant:
     return _edit_shown_holds(lambda hold: msgspec.structs.replace(hold, ends_at=hold.ends_at + shift_ns))
 
 
+_HOLDER_ACTIONS = {"manager-grace": (ManagerGrace, "log_expiries"), "rejoin": (RejoinWait, "scheduler_input")}
+
+
 def ignore_hold(reason: str) -> Mutant:
-    """Change the table, so that no acting code obeys the holds with this reason. The status still shows them."""
+    """Make no acting code obey the holds with this reason. The status still shows them.
+
+    That is a change of the table, unless the part that times the wait obeys it itself.
+    """
     rule = HOLD_RULES[HoldReason(reason)]
+    if rule.actor is Actor.HOLDER:
+        holder, action = _HOLDER_ACTIONS[reason]
+        return _patch_during(holder, action, mock.patch.object(holder, "holds", lambda *_: []))
     return mock.patch.dict(HOLD_RULES, {HoldReason(reason): msgspec.structs.replace(rule, actor=Actor.HOLDER)})
 
 

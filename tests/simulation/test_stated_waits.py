@@ -12,6 +12,7 @@ from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
 from quorate.core.controller.machine import Controller
 from quorate.core.fencing.execution import FenceExecution
+from quorate.core.lost_nodes.outlook import HOLD_RULES
 from quorate.core.manager import promise_waits
 from quorate.model import entries
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
@@ -117,6 +118,29 @@ def let_a_late_command_hit_the_next_boot():
     return outage
 
 
+def lose_a_manager():
+    outage = start()
+    outage.nodes["n3"].stop_process("manager", 90 * SECOND, is_killable=False)
+    return outage
+
+
+def boot_without_a_node():
+    outage = start()
+    outage.power_off(*outage.nodes)
+    for name in ("n1", "n2"):
+        outage.nodes[name].boot()
+    outage.wait(3)
+    return outage
+
+
+def manage_the_services_of_a_node_that_has_left():
+    outage = start("configure location home web 500: n3", "configure property maintenance-mode=true")
+    outage.nodes["n3"].ask_to_stop()
+    outage.wait(5)
+    assert outage.crm("-F configure property maintenance-mode=false")[0] == 0
+    return outage
+
+
 FAULTS = {
     "engine-restart": lose_an_engine,
     "rest-of-token": lose_a_node_during_a_reload,
@@ -125,10 +149,32 @@ FAULTS = {
     "stale-request": crash_twice_while_a_reboot_is_requested,
     "second-boot": let_a_late_command_hit_the_next_boot,
 }
+# The node is still expected during these holds, so the status names them only in a line at its top.
+EXPECTED_NODE_FAULTS = {
+    "manager-grace": lose_a_manager,
+    "never-seen": boot_without_a_node,
+    "rejoin": manage_the_services_of_a_node_that_has_left,
+}
 
 
 def run_hold(reason):
     follow_until_stopped(FAULTS[reason](), reason)
+
+
+def run_countdown(reason):
+    """Check that the status counts down to the fencing of n3, and that the cluster keeps to that time."""
+    outage, countdown = EXPECTED_NODE_FAULTS[reason](), []
+    code = f"manager.{reason}"
+    while not outage.fenced and len(countdown) < 200:
+        messages = [message for name in ("n1", "n2") for message in outage.status(name).banner_messages]
+        countdown.append(next((message.fields["seconds"] for message in messages if message.code == code), None))
+        outage.wait(0.5)
+    assert outage.fenced, "n3 is never fenced"
+    first = next((index for index, seconds in enumerate(countdown) if seconds), None)
+    assert first is not None, "n3 is fenced without a countdown"
+    late_s = (len(countdown) - first) / 2 - countdown[first]
+    assert late_s >= -1, "n3 is fenced before the countdown ends"
+    assert late_s <= 2.5
 
 
 @pytest.mark.parametrize(
@@ -178,6 +224,16 @@ def test_a_wrong_time_is_caught(shift_s, violation):
 @pytest.mark.parametrize("reason", FAULTS)
 def test_a_fencing_during_a_hold_is_caught(reason):
     assert_catches(regressions.ignore_hold(reason), lambda: run_hold(reason), f"wait-cut-short: n. fences .* {reason}")
+
+
+@pytest.mark.parametrize("reason", EXPECTED_NODE_FAULTS)
+def test_the_status_counts_down_to_the_fencing_of_a_node_that_is_still_expected(reason):
+    failure = "n3 is fenced (without a countdown|before the countdown ends)"
+    assert_catches(regressions.ignore_hold(reason), lambda: run_countdown(reason), failure)
+
+
+def test_every_hold_of_the_table_has_a_fault():
+    assert {*FAULTS, *EXPECTED_NODE_FAULTS} == {reason.value for reason in HOLD_RULES}
 
 
 def test_a_presumption_during_a_hold_is_caught():
@@ -235,47 +291,6 @@ def test_a_node_that_left_with_services_gets_time_to_rejoin():
         assert not outage.fenced, "fenced"
 
     assert_catches(regressions.skip_wait("rejoin_until"), scenario, "fenced")
-
-
-def lose_a_manager():
-    outage = start()
-    outage.nodes["n3"].stop_process("manager", 90 * SECOND, is_killable=False)
-    return outage
-
-
-def boot_without_a_node():
-    outage = start()
-    outage.power_off(*outage.nodes)
-    for name in ("n1", "n2"):
-        outage.nodes[name].boot()
-    outage.wait(3)
-    return outage
-
-
-def manage_the_services_of_a_node_that_has_left():
-    outage = start("configure location home web 500: n3", "configure property maintenance-mode=true")
-    outage.nodes["n3"].ask_to_stop()
-    outage.wait(5)
-    assert outage.crm("-F configure property maintenance-mode=false")[0] == 0
-    return outage
-
-
-@pytest.mark.parametrize(
-    ("begin", "code"),
-    [
-        (lose_a_manager, "manager.manager-grace"),
-        (boot_without_a_node, "manager.never-seen"),
-        (manage_the_services_of_a_node_that_has_left, "manager.rejoin"),
-    ],
-)
-def test_the_status_counts_down_to_the_fencing_of_a_node_that_is_still_expected(begin, code):
-    outage, countdown = begin(), []
-    while not outage.fenced and len(countdown) < 200:
-        messages = [message for name in ("n1", "n2") for message in outage.status(name).banner_messages]
-        countdown.append(next((message.fields["seconds"] for message in messages if message.code == code), None))
-        outage.wait(0.5)
-    first = next(index for index, seconds in enumerate(countdown) if seconds)
-    assert outage.fenced and 0 <= (len(countdown) - first) / 2 - countdown[first] + 1 <= 3.5
 
 
 @pytest.mark.parametrize("begin", [boot_without_a_node, manage_the_services_of_a_node_that_has_left])
