@@ -27,8 +27,6 @@ from quorate.host.state.removal_mark import REMOVAL_MARK_FILE, set_removal_mark
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.settings.options import TOKEN_MS_FORMER_DEFAULT
-from quorate.model.settings.text import with_named_token
 from quorate.model.words import in_words
 from quorate.tools.cluster.clock_skew import CLOCK_SKEW_MS_MAX, format_duration
 from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel, VersionMismatchError
@@ -75,10 +73,7 @@ def plan_join(
     used.
     """
     try:
-        # Only an earlier release offers a file that names no token timeout.
-        offered_settings = Settings.parse(
-            offer.text, "quorate.toml of the other node", lambda _: TOKEN_MS_FORMER_DEFAULT
-        )
+        offered_settings = Settings.parse(offer.text, "quorate.toml of the other node")
         node = options.node or _local_node_name(offered_settings, offer.invited_nodes, is_local, hostname)
         if offered_settings.id_of(node) is None:
             names = ", ".join(member.name for member in offered_settings.nodes)
@@ -86,7 +81,6 @@ def plan_join(
                 Exit.NOSUCH, f"{node} is not a node of cluster {offered_settings.cluster}, which has {names}"
             )
         text = enrolment.rewrite_for_node(offer.text, {"node": node, **options.path_overrides})
-        text = with_named_token(text, offered_settings.token_ms)
         settings = Settings.parse(text, str(options.settings_path))
     except SettingsError as error:
         raise CommandFailed(

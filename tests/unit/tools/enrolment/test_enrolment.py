@@ -716,9 +716,3 @@ def test_an_invitation_needs_a_key_and_a_network(
         with pytest.raises(SystemExit) as caught:
             command.main(["invite", "--config", str(path)])
         assert caught.value.code == code and words in capsys.readouterr().err
-
-
-def test_an_offer_of_an_earlier_release_without_a_token_means_its_default(tmp_path: Path) -> None:
-    old_offer = msgspec.structs.replace(offer(tmp_path), text=text(tmp_path).replace("token_ms = 1000\n", ""))
-    plan = join.plan_join(old_offer, wishes(tmp_path, "n2", False), lambda _: True, "n2")
-    assert Settings.parse(plan.text, "").token_ms == 1000
