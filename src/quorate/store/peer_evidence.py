@@ -1,7 +1,7 @@
 """Decides from the manager's status whether the other node of the store is off.
 
-"Off" is defined in `model/fencing/outcomes`. The node that executes a fencing records its outcome. Where it cannot,
-because the device is a witness or because a member runs 0.4.0 or older, the outcome is derived from the configuration.
+"Off" is defined in `model/fencing/outcomes`. The node that executes a fencing records its outcome. Where there is
+none, because the device is a witness or an earlier release recorded the fencing, it is derived from the configuration.
 
 In the manager's status, a node's `presence` is "lost" if it must still be fenced, "down" if it was fenced or confirmed
 off, and "left" if it has shut down cleanly.

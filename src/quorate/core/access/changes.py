@@ -8,7 +8,7 @@ An XPath is then resolved here, and the log entry names the matches by id (`mode
 search when it applies the entry. Searches that may be slow are not run in this process, because the node's services
 depend on it. The client runs them, as `cibadmin` does.
 
-Log entries written by an older version of quorate may still contain any XPath. They are applied without these checks.
+Log entries that an earlier release has stored may contain any XPath. They are applied without these checks.
 """
 
 from __future__ import annotations

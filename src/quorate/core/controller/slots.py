@@ -36,7 +36,7 @@ class ActionSlots(msgspec.Struct, kw_only=True):
     """The slots of all nodes during one transition."""
 
     configured_limit: int = 0  # This is `node-action-limit`. If it is set, there are no spare slots.
-    cores: Mapping[str, int] = {}  # A member of an earlier release is missing here.
+    cores: Mapping[str, int] = {}  # A member that does not know its cores is missing here.
     waves: Mapping[str, Wave] = {}  # The keys are resources.
     # The number of actions in flight. Those of one resource on one node run in turn, so they share a slot.
     holders: dict[Pool, dict[Claim, int]] = {}

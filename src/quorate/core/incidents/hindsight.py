@@ -1,4 +1,4 @@
-"""Completes the record from the replicated state where no member has recorded what happened, as beside an earlier release."""
+"""Completes the record from the replicated state where no member has recorded what happened."""
 
 from __future__ import annotations
 

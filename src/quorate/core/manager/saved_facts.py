@@ -26,9 +26,7 @@ class SavedAbsentNode(msgspec.Struct, frozen=True, array_like=True):
     loss_count: int = msgspec.field(name="losses")  # how often the node has been lost
     failover_decision: str = msgspec.field(name="word")  # the operator's decision about its failover: "now", "no" or ""
     lost_at: int | None  # BOOTTIME ns; None once the loss has been dealt with
-    is_unpromised: bool = msgspec.field(
-        name="unmoved"
-    )  # the node made no promise to self-fence (saved for managers of earlier releases)
+    is_unpromised: bool = msgspec.field(name="unmoved")  # the node made no promise to self-fence
 
 
 class TicketWithdrawal(NamedTuple):

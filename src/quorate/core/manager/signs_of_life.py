@@ -4,8 +4,7 @@ Each member probes the absent nodes (`host/manager/absent_nodes`) and publishes 
 attribute. So an operator's claim that a node is off is checked in the same way on every node. It is also a sign of life
 if the absent node holds the vote of an arbiter (a tie-breaker that is not a node).
 
-This module decides what counts as a sign, and which sign best explains why the node cannot join. A member with an
-earlier release publishes nothing, so only the other members' signs count then.
+This module decides what counts as a sign, and which sign best explains why the node cannot join.
 """
 
 from __future__ import annotations

@@ -31,7 +31,7 @@ def is_refuted(result: FenceResult | None) -> bool:
 
 
 def proven_outcome(result: FenceResult | None) -> FenceOutcome:
-    """Return what a result proves about its target. That is unknown if a member of 0.4.0 or older has seen the result."""
+    """Return what a result proves about its target. That is unknown if the result names no outcome."""
     if result is None or not result.confirmed or result.action == "on" or is_refuted(result):
         return FenceOutcome.NO_EFFECT
     if result.by_hand:

@@ -166,7 +166,7 @@ def _rival_delay_ms(facts: DoctorFacts, cib: Cib, node: str, survivors: tuple[st
         is_delayed = not has_majority and min(priorities) < load[0] == max(priorities)
         return (facts.options.priority_fencing_delay_ms or 0) if is_delayed else 0
     times, status = race_times_of(facts, cib), facts.present_status
-    if status is not None and (race := status.fence_race) is not None:  # It knows of faults and of older releases.
+    if status is not None and (race := status.fence_race) is not None:  # It knows of faults.
         command_ms = race.second_after_ms if node == race.first else race.first_after_ms
     else:
         is_heavier = tuple(map(sum, zip(*survivor_loads, strict=True))) > load

@@ -17,7 +17,7 @@ from quorate.base.optional_files import read_text_or_empty
 from quorate.model.entries import StopSignal
 
 STOP_SIGNALS = frozenset({signal.SIGTERM, signal.SIGINT})
-# Kills the manager in a reload. One of 0.2.0 or 0.3.0 first takes the kernel lifetime off its virtual IPs.
+# Kills the manager in a reload. The manager has no handler for it, so it stops no service.
 REPLACEMENT_SIGNAL = signal.SIGUSR2
 # The fields of signalfd_siginfo that are used: signal, code, sender, value.
 _SIGINFO = struct.Struct("=I4xiI28xi80x")

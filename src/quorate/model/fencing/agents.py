@@ -87,7 +87,7 @@ def device_limitation(device: FenceDevice, cib: Cib, node: str) -> AgentLimitati
     """Return why the device alone does not stop the node, or None if it does.
 
     A disk fence agent counts as effective unless the node reports that its watchdog script is missing. The lack of a
-    report proves nothing: earlier releases never send one, and a CIB may have no status section.
+    report proves nothing: the node may not have sent one, and a CIB may have no status section.
     """
     limitation = agent_limitation(device.agent)
     if (

@@ -82,7 +82,7 @@ class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
 
     code: str = "machine"  # The problem's code in `quorate doctor`.
     place: LocalizedText  # Where the problem is.
-    text: str = ""  # The whole problem in English, which is what nodes of earlier releases send and read.
+    text: str = ""  # The whole problem in English, for a reader that gets no localized message.
     is_fatal: bool = msgspec.field(name="fatal")  # The node cannot run.
     lines: tuple[str, ...] = ()  # The commands to run, or the lines to write.
     localized_message: LocalizedText = msgspec.field(

@@ -57,8 +57,7 @@ class SettingsReply(msgspec.Struct, frozen=True, kw_only=True, tag="settings-rep
     rc: int = 0  # If it is not 0, nothing was changed.
     message: str = ""  # One sentence with the reason and the remedy.
     # The agreed settings; after a change, the new ones. While a change is still taking effect, their field `former`
-    # holds the previous settings. None if the nodes have not agreed yet, because some run earlier releases or their
-    # files differ.
+    # holds the previous settings. None if the nodes have not agreed yet, because their files differ.
     agreed: AgreedSettings | None = None
     nodes: tuple[NodeSettings, ...] = ()
     localized_message: Sentence | None = msgspec.field(

@@ -1,8 +1,7 @@
 """The memory and CPU time that each service on a node uses, and the node's capacity.
 
 Each node's manager measures its own node (`host/services/usage`) and publishes the result in a private node attribute.
-The needs of a lost node's services can then be estimated from its last report. Members that run an earlier release
-report nothing.
+The needs of a lost node's services can then be estimated from its last report.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The private node attribute in which a node's key-value store says what the manager and its users must know.
 
-Releases up to 0.4.0 ignore it. Unlike `won.ATTRIBUTE`, it never affects which node fences first.
+Unlike `won.ATTRIBUTE`, it never affects which node fences first.
 """
 
 from __future__ import annotations

@@ -77,7 +77,7 @@ class EntriesAck(msgspec.Struct, frozen=True, kw_only=True, tag="up-to"):
 
     view: View
     log_length: int = msgspec.field(name="length")
-    saved_count: int = 0  # all entries on its disk, if it has more; releases up to 0.4.0 do not say
+    saved_count: int = 0  # all entries on its disk, if it has more
 
 
 class Withdrawal(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):

@@ -305,7 +305,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def is_suspended(self) -> bool:
-        """Whether stops and probes are suspended, because an older release would read their failure as "running"."""
+        """Whether stops and probes wait, because the CIB still has the mark that the next view renames (`resume_marks`)."""
         return any(NEVER_SEEN_SUSPENDED_ATTRIBUTE in op.xml.attrib for op in self.operations)
 
     @property
