@@ -29,8 +29,9 @@ class StoppedUpgrade(FencedUpgrade):
         self._run(FIRST, "crm --wait configure property maintenance-mode=true")
         for node in (SECOND, FIRST):
             self._run(node, "systemctl stop quorate")
+        for node in CONTROLLERS:
             pair.copy(node, packages.NEXT)
-        pair.run_on(CONTROLLERS, INSTALL)
+            self._run(node, INSTALL)
         pair.run_on(CONTROLLERS, "systemctl start quorate")
         until("both nodes are online", pair.are_online, WAIT_SECONDS)
         self._run(FIRST, "crm --wait configure property maintenance-mode=false")
