@@ -349,7 +349,7 @@ def debt_never_paid() -> list[Any]:
 
     return [
         mock.patch.object(apply_module, "_apply_fence_result", apply_fence_result),
-        mock.patch.object(establish_module, "_void_obsolete_fencings", lambda state, hello, carried_out, rules: None),
+        mock.patch.object(establish_module, "_void_obsolete_fencings", lambda state, hello, running_keys: None),
     ]
 
 
