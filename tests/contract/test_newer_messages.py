@@ -98,3 +98,17 @@ def test_this_release_gets_the_original_messages(banner: Sentence) -> None:
     assert isinstance(relayed, remote.Answered)
     assert protocol.decode_answer(protocol.encode(status)) == status
     assert protocol.decode_answer(protocol.encode(relayed.answer)) == status
+
+
+@pytest.mark.parametrize(
+    "banner",
+    [*UNKNOWN_BANNERS.values(), Sentence("manager.release-too-old", {"node": "n2"})],
+    ids=lambda item: item.code,
+)
+def test_this_release_shows_the_english_text_of_an_older_message_without_a_wrapper(banner: Sentence) -> None:
+    """An installed command also asks a manager that has not been reloaded, or whose reload was refused."""
+    reply = protocol.decode_answer(msgspec.msgpack.encode(status_with(banner, LATER_TEXT)))
+    assert isinstance(reply, protocol.StatusReply)
+    points = summarize_health(Cib.parse(reply.cib), NOW, reply)
+    assert LATER_TEXT in " ".join(in_words(format_point(point, NOW)) for point in points).lower()
+    assert [in_words(wait.localized_text or "") for wait in reply.wait_reasons] == [LATER_TEXT]

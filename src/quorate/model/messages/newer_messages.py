@@ -22,11 +22,14 @@ def wrap(message: Sentence, text: str) -> Sentence:
     return Sentence(PLAIN_TEXT_CODE, {"text": text, _ORIGINAL_FIELD: message, **node})
 
 
-def unwrap(message: Sentence) -> Sentence:
-    """Undo `wrap`, at any depth: 0.5.0 wraps only some messages, also inside others.
+def unwrap(message: Sentence, text: str) -> Sentence:
+    """Undo `wrap`. A message that this release cannot format shows `text`, even if it came without a wrapper."""
+    original = _unwrap_nested(message)
+    return original if can_localize(original, LANGUAGES[0]) else wrap(message, text)
 
-    A message of a later release stays wrapped if this one has no text for it.
-    """
+
+def _unwrap_nested(message: Sentence) -> Sentence:
+    """Take out the originals at any depth: 0.5.0 wraps only some messages, also inside others."""
     original = message.fields.get(_ORIGINAL_FIELD) if message.code == PLAIN_TEXT_CODE else None
     if isinstance(original, Sentence):
         return original if can_localize(original, LANGUAGES[0]) else message
@@ -35,5 +38,5 @@ def unwrap(message: Sentence) -> Sentence:
 
 def _unwrap_field(field: Field) -> Field:
     if isinstance(field, tuple):
-        return tuple(unwrap(item) if isinstance(item, Sentence) else item for item in field)
-    return unwrap(field) if isinstance(field, Sentence) else field
+        return tuple(_unwrap_nested(item) if isinstance(item, Sentence) else item for item in field)
+    return _unwrap_nested(field) if isinstance(field, Sentence) else field

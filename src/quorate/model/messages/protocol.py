@@ -599,5 +599,5 @@ def decode_answer(data: bytes) -> Answer:
     """Decode the manager's answer. Raises msgspec.ValidationError or msgspec.DecodeError."""
     answer: Answer = decoded(_answer_decoder, data)
     if isinstance(answer, StatusReply):
-        return _map_status_messages(answer, lambda message, _: newer_messages.unwrap(message))
+        return _map_status_messages(answer, newer_messages.unwrap)
     return answer
