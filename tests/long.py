@@ -105,7 +105,7 @@ QUICK = {
 # Costly cases for which CI has no time: mutants that take long to catch, and more rounds, set-ups or manual pages.
 EXTENDED = {
     "cluster/test_booth.py": r"\[fence\]|site_that_lost_power",
-    "cluster/test_console_upgraded.py": "tokens_survive",
+    "cluster/test_console_upgraded.py": "tokens_and_sessions_survive",
     "cluster/test_daily_commands.py": "whole_grid",
     "cluster/test_doctor.py": "wrong_key_is_reported",
     "cluster/test_units_at_boot.py": ALL,

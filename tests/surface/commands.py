@@ -14,9 +14,9 @@ _OPTION = re.compile(r"(?<![\w-])--?[A-Za-z][\w-]*")
 
 def click_commands() -> Iterator[tuple[str, click.Command]]:
     """Yield quorate's own commands and all their subcommands, with their full names."""
-    yield from _with_subcommands("quorate", find_object("command:quorate"))
-    for name, server in (("quorate-arbiter", "lock_service"), ("quorate-witness", "witness")):
-        members = vars(find_object(f"third_party.{server}.command")).values()
+    yield from _with_subcommands("quorate", find_object("cli.main:quorate"))
+    for name in ("quorate-arbiter", "quorate-witness"):
+        members = vars(find_object(f"cli.{name.replace('-', '_')}")).values()
         groups = [member for member in members if isinstance(member, click.Group)]
         yield from _with_subcommands(name, groups[0])
 
@@ -51,7 +51,7 @@ def _own_commands() -> Iterator[tuple[str, list[str]]]:
 
 def _compatible_commands() -> Iterator[tuple[str, list[str]]]:
     tables = vars(find_object("tools.invocation"))
-    module_of = find_object("tools.cli:command_module")
+    module_of = find_object("tools.pacemaker_commands:command_module")
     names = [name for table in tables if table.endswith(("COMMANDS", "DAEMONS")) for name in tables[table]]
     for name in [*names, *filter(None, [tables.get("PACEMAKERD")])]:
         module = module_of(name)

@@ -26,7 +26,7 @@ def _indirect_keys() -> dict[str, set[str]]:
     store_keys = struct_keys(find_object("model.store.requests:StoreState"))
     return {
         "crm_mon": printed_keys(find_object("tools.monitor.json:render")),
-        "crm_simulate": returned_keys(find_object("tools.cli.crm_simulate:as_json")),
+        "crm_simulate": returned_keys(find_object("tools.pacemaker_commands.crm_simulate:as_json")),
         "quorate apply": struct_keys(find_object("cli.apply:ApplyReport")),
         "quorate arbiters": returned_keys(find_object("core.manager.arbiter_status:arbiters_report")),
         "quorate detect": printed_keys(find_object("detector.report:format_json")),

@@ -25,8 +25,8 @@ def list_routes() -> Iterator[str]:
             yield from _list_declared_routes(server, ".".join(path.with_suffix("").parts), tree)
     document = console_api.openapi_json()
     yield from _list_api("console-api", json.loads(document))
-    describe = find_object("third_party.lock_service.openapi:openapi_document")
-    yield from _list_api("lock-service", describe(find_object("third_party.lock_service.config:ArbiterConfig")()))
+    describe = find_object("arbiter_servers.lock_service.openapi:openapi_document")
+    yield from _list_api("lock-service", describe(find_object("arbiter_servers.lock_service.config:ArbiterConfig")()))
 
 
 def _list_declared_routes(server: str, module: str, tree: ast.Module) -> Iterator[str]:

@@ -31,8 +31,8 @@ def list_settings() -> Iterator[str]:
                 yield f"setting {scope} {name}"
                 yield from (f"setting {scope} {name}={value}" for value in (*option.values, *dict(option.synonyms)))
     for program, location in (
-        ("lock-service", "third_party.lock_service.config:ArbiterConfig"),
-        ("witness", "third_party.witness.config:WitnessConfig"),
+        ("lock-service", "arbiter_servers.lock_service.config:ArbiterConfig"),
+        ("witness", "arbiter_servers.witness.config:WitnessConfig"),
         ("detector", "detector.core.config:DetectorFile"),
     ):
         yield from (f"setting {program} {key}" for key in struct_keys(find_object(location)))
@@ -53,7 +53,7 @@ def _metrics_with_labels() -> Iterator[tuple[str, list[str]]]:
             yield value.name, value.labels
         elif isinstance(value, dict | tuple | list):
             values += value.items() if isinstance(value, dict) else value
-    service = parse_file(find_object("third_party.lock_service.service").__file__)
+    service = parse_file(find_object("arbiter_servers.lock_service.service").__file__)
     for call in find_calls(service, "Counter", "Gauge", "Histogram"):
         if literals := string_literals(call):
             yield literals[0], literals[2:]

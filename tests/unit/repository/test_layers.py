@@ -15,7 +15,7 @@ MODULE_NAME = re.compile(r"(?<![\w./-])quorate(?:\.\w+)+")
 ALLOWED = {
     ("host/supervisor/resumed.py", "quorate.supervisor.resumed"): "a name that 0.5.0 starts",
     ("host/supervisor/trial.py", "quorate.supervisor.trial"): "a name that 0.5.0 starts",
-    ("tools/store/guardian.py", "quorate.store.commands.guardian"): "a name that 0.5.0 starts",
+    ("tools/store/guardian.py", "quorate.store.commands.guardian"): "the fixed name of guardians",
     ("model/python.py", "quorate.cli.main"): "the one function that starts the command",
     ("tools/confinement/problems.py", "quorate.host.engine.corosync"): "recognizes a process by its command line",
 }

@@ -41,7 +41,7 @@ def outdated_members(hellos: Mapping[str, Hello]) -> dict[str, Hello]:
 
 def describe_refusal(outdated_node: str) -> Sentence:
     """Return the message for the log and the status, which names the two ways to upgrade."""
-    return say("manager.release-too-old", node=outdated_node, release=OLDEST_RELEASE)
+    return say("manager.below-floor", node=outdated_node, release=OLDEST_RELEASE)
 
 
 def choose_refusal(hellos: Mapping[str, Hello], node: str) -> Refusal:

@@ -477,7 +477,7 @@ def _node_differences(facts: DoctorFacts, running: RunningClusterFacts) -> Itera
                 severity=Severity.UNSAFE,
                 location=say("doctor.all-nodes"),
                 remedy=say("doctor.finish-upgrade"),
-                problem=say("manager.release-too-old", node=node.name, release=OLDEST_RELEASE),
+                problem=say("manager.below-floor", node=node.name, release=OLDEST_RELEASE),
             )
     versions = {running.status.node: running.status.version}
     versions |= {name: peer.version for name, peer in running.peers.items() if peer.version}

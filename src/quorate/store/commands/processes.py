@@ -23,9 +23,8 @@ from quorate.base.process_stat import read_stat
 
 from .holding import boottime_now
 
-GUARDIAN_MODULE = "quorate.store.commands.guardian"
-# A guardian has one of these in its command line. Programs of 0.5.0 use the second, and their jobs outlive an upgrade.
-_GUARDIAN_NAMES = (GUARDIAN_MODULE.encode(), b"quorate.tools.store.guardian")
+# Guardians recognize each other by this name in the command line. It cannot change, because jobs outlive an upgrade.
+GUARDIAN_MODULE = "quorate.tools.store.guardian"
 KILL_DELAY_SECONDS = 5.0  # between SIGTERM and SIGKILL
 _POLL_SECONDS = 0.05
 _PR_SET_CHILD_SUBREAPER = 36
@@ -129,7 +128,7 @@ def is_guardian(process: Process) -> bool:
     """
     if process.group_id != process.pid:
         return False
-    return any(name in _GUARDIAN_NAMES for name in read_proc_file(process.pid, "cmdline").split(b"\0")[3:4])
+    return read_proc_file(process.pid, "cmdline").split(b"\0")[3:4] == [GUARDIAN_MODULE.encode()]
 
 
 def set_subreaper(is_subreaper: bool) -> None:

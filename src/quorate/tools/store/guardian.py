@@ -1,7 +1,4 @@
-"""The name by which a running program of 0.5.0 starts the guardian of its next claim.
-
-Delete this file when `OLDEST_RELEASE` rises above 0.5.0.
-"""
+"""The fixed name by which the guardian of a claim is started and recognized (`store/commands/processes`)."""
 
 import runpy
 

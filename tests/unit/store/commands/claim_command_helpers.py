@@ -55,7 +55,7 @@ def guardians(run_dir: Path) -> list[int]:
     pids = []
     for directory in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            is_guardian = b"quorate.store.commands.guardian" in (directory / "cmdline").read_bytes().split(b"\0")
+            is_guardian = b"quorate.tools.store.guardian" in (directory / "cmdline").read_bytes().split(b"\0")
             if is_guardian and f"QUORATE_RUN={run_dir}\0".encode() in (directory / "environ").read_bytes():
                 pids.append(int(directory.name))
     return pids

@@ -1,4 +1,4 @@
-"""A guardian is started and recognized under its own name, and under the one that programs of 0.5.0 use."""
+"""A guardian is started and recognized under the name that every release uses."""
 
 from __future__ import annotations
 
@@ -6,15 +6,14 @@ import os
 import socket
 import subprocess
 
-import pytest
-
 from quorate.model import python
 from quorate.store.commands import processes
 from tests.waiting import PATIENCE_SECONDS, until
 
 
-@pytest.mark.parametrize("module", [processes.GUARDIAN_MODULE, "quorate.tools.store.guardian"])
-def test_a_guardian_is_found(module: str) -> None:
+def test_a_guardian_is_found() -> None:
+    module = processes.GUARDIAN_MODULE
+    assert module == "quorate.tools.store.guardian", "a guardian that outlives an upgrade would kill a nested one"
     ours, theirs = socket.socketpair()
     with ours, theirs:
         argv = python.module(module, str(theirs.fileno()), "backup")

@@ -43,7 +43,7 @@ SENTENCES: Mapping[str, str] = {
         "`quorate settings adopt {node}` 采用该文件，`quorate settings discard` 按集群设置重写该文件"
     ),
     "settings-open": "集群设置的更改尚未完成：{why}",
-    "release-too-old": (
+    "below-floor": (
         "{node} 运行的版本早于 {release}，不能与本节点组成集群。请先逐个节点升级到 {release} 再继续升级，"
         "或停止整个集群后再升级。然后在尚未加入的节点上重启 quorate"
     ),

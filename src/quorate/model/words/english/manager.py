@@ -69,7 +69,7 @@ SENTENCES: Mapping[str, str] = {
         "settings adopt {node}` applies the file to the cluster, `quorate settings discard` rewrites it"
     ),
     "settings-open": "A SETTINGS CHANGE IS NOT COMPLETE: {why}",  # a settings change is in progress
-    "release-too-old": (
+    "below-floor": (
         "{node} runs a release older than {release}, and cannot share a cluster with this node. Either upgrade node by "
         "node through {release}, or upgrade with the whole cluster stopped. Then restart quorate on any node that has "
         "not joined"
