@@ -6,7 +6,7 @@ import gc
 import sys
 from collections.abc import Callable, Sequence
 
-from quorate.analysis.shell import run_crm
+from tests.campaigns.shell import run_crm
 
 from .addresses import campaign as addresses
 from .crossed import campaign as crossed

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from tests.campaigns.addresses.checkers import AddressChecker
 from tests.campaigns.addresses.cluster import FORMATION_S, AddressCluster
@@ -10,6 +9,7 @@ from tests.campaigns.addresses.plan import (
     AddressClusterPlan,
 )
 from tests.campaigns.addresses.scenarios import SCENARIOS
+from tests.campaigns.shell import run_crm
 
 FAULT_S = 8
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from quorate.analysis.incidents.advice import format_advice
-from quorate.analysis.shell import SimulatedConnection
 from quorate.diagnosis.doctor import DoctorFacts, HealthStatement, RunningClusterFacts, summarize_health
 from quorate.diagnosis.doctor.outages import outage_findings
 from quorate.model.cib import Cib
@@ -13,6 +12,7 @@ from quorate.model.incidents import select_incident
 from quorate.model.messages import protocol
 from quorate.tools.monitor.status import build_status
 from quorate.tools.monitor.text import format_simple_status
+from tests.campaigns.shell import SimulatedConnection
 
 from .outages import Outage
 

@@ -2,10 +2,10 @@
 
 import msgspec
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from tests.campaigns.crossed.cluster import CrossedCluster
 from tests.campaigns.crossed.plan import draw_plan
+from tests.campaigns.shell import run_crm
 
 
 def form_cluster(workload, fencing, nodes="pair-lock", token="token-1s", engine="views"):

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from quorate.analysis.shell import SimulatedConnection
 from quorate.diagnosis.prediction import LiveState
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import SimulatedConnection
 from tests.unit.diagnosis.doctor.clusters import SETTINGS, three
 
 PROMOTABLE = "db"

@@ -6,7 +6,6 @@ import io
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
@@ -19,6 +18,7 @@ from quorate.simulation.world import World
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import Invocation
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from tests.campaigns.shell import SimulatedConnection, run_crm
 from tests.unit.tools.served_cluster import format_settings
 
 UNFENCED = "configure property stonith-enabled=false"

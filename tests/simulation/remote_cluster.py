@@ -1,6 +1,5 @@
 """A simulated cluster whose service `site` runs on the remote or guest node `edge`, to which n1 is connected."""
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.containers import ContainerNode
@@ -8,6 +7,7 @@ from quorate.simulation.observers import Observer
 from tests.campaigns.crossed.cluster import CrossedCluster
 from tests.campaigns.crossed.plan import draw_plan
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_operation, format_primitive
+from tests.campaigns.shell import run_crm
 
 SITE = format_primitive("site", "Service")
 

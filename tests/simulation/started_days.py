@@ -2,10 +2,10 @@
 
 import random
 
-from quorate.analysis.shell import run_crm
 from tests.campaigns.daily import configuration
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 
 
 def start_database() -> SimulatedDay:

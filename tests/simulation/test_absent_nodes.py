@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.scheduler import unpack
 from quorate.diagnosis.prediction import NodesStop, predict
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from tests.campaigns.daily.reload_scenarios import set_reload_mark
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 
 from .day_states import live_state, settle
 

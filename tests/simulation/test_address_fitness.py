@@ -6,7 +6,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.addresses import fitness
 from quorate.core.scheduler.placement import addresses
 from quorate.model.ids import SECOND
@@ -15,6 +14,7 @@ from quorate.simulation.faults.lans import NicDown
 from tests.campaigns.addresses.cluster import AddressCluster
 from tests.campaigns.addresses.plan import ADDRESS, DATABASE, NETWORK
 from tests.campaigns.addresses.scenarios import SCENARIOS
+from tests.campaigns.shell import run_crm
 
 from .address_helpers import crm, formed, inject
 

@@ -6,7 +6,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.addresses.lan import Proxy
 from quorate.simulation.faults.lans import NicDown, NicRemoval
@@ -26,6 +25,7 @@ from tests.campaigns.addresses.plan import (
     AddressClusterPlan,
 )
 from tests.campaigns.addresses.scenarios import SCENARIOS
+from tests.campaigns.shell import run_crm
 
 from . import regressions
 from .address_helpers import assert_undisturbed, crm, formed, inject

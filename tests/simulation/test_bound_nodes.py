@@ -5,7 +5,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.manager.feeder_terms import FeederLink
 from quorate.core.replication.entry_log import EntryLog
 from quorate.model.ids import MILLISECOND, SECOND
@@ -16,6 +15,7 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.world import World
 from tests.build import cib_xml
 from tests.campaigns.daily.configuration import format_primitive
+from tests.campaigns.shell import run_crm
 from tests.simulation.regressions import assert_catches
 from tests.unit.tools.served_cluster import format_settings
 

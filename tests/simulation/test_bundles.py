@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from quorate.analysis.proof.proof import prove
 from quorate.analysis.proof.verdicts import FaultOutcome
-from quorate.analysis.shell import run_crm
 from tests.campaigns.daily.campaign import find_catching_seed, run_seed
 from tests.campaigns.daily.mutants import BUGS
+from tests.campaigns.shell import run_crm
 
 from .proved import cib, device, service, settings
 

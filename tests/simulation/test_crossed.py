@@ -5,7 +5,6 @@ from unittest.mock import patch
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.surroundings import RemoteNodeCut
 from quorate.simulation.world import Violation
@@ -15,6 +14,7 @@ from tests.campaigns.crossed.coverage import PairCoverage
 from tests.campaigns.crossed.faults import FAULTS
 from tests.campaigns.crossed.mutants import BUGS
 from tests.campaigns.crossed.plan import DIMENSIONS, NO_FAULT, VALUES, draw_plan
+from tests.campaigns.shell import run_crm
 from tests.simulation import hash_seeds
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches, without_forwarding
@@ -123,7 +123,7 @@ def test_a_short_cut_of_a_remote_node_loses_no_request():
 @pytest.mark.soak
 def test_a_seed_gives_the_same_run_under_any_hash_seed():
     program = (
-        "from quorate.analysis.shell import run_crm\n"
+        "from tests.campaigns.shell import run_crm\n"
         "from tests.campaigns.crossed.campaign import run_seed\n"
         "print([run_seed(seed, run_crm).digest for seed in range(8)])"
     )

@@ -13,7 +13,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.scheduler.revisions import doubts
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
@@ -31,6 +30,7 @@ from tests.campaigns.daily.mutants import BUGS
 from tests.campaigns.daily.run import SimulatedDay
 from tests.campaigns.daily.scenarios import heal_network, isolate_node
 from tests.campaigns.runner import bug_applied
+from tests.campaigns.shell import run_crm
 
 from . import regressions
 from .regressions import assert_catches, without_shipped_settings
@@ -43,7 +43,7 @@ QUICK_BUGS = (
     "requires-ignored",
 )
 ONE_DAY = """
-from quorate.analysis.shell import run_crm
+from tests.campaigns.shell import run_crm
 from tests.campaigns.daily.campaign import run_day
 from tests.campaigns.daily.run import SimulatedDay
 print([(seed, outcome.digest, outcome.event_count) for seed in (3, 8, 117) for outcome in [run_day(SimulatedDay(seed, run_crm))]])

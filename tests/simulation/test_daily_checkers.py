@@ -9,7 +9,6 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.simulation import idle
@@ -29,6 +28,7 @@ from tests.campaigns.daily.configuration import (
 from tests.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
 from tests.campaigns.daily.run import SimulatedDay
 from tests.campaigns.daily.scenarios import isolate_node
+from tests.campaigns.shell import run_crm
 
 
 def formed(*pieces: ConfigurationPiece, options: dict[str, str] | None = None) -> SimulatedDay:

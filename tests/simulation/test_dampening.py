@@ -4,11 +4,11 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection
 from quorate.core import attributes
 from quorate.core.attributes import AttributeDampener
 from quorate.model.cib import status
 from quorate.model.messages import protocol
+from tests.campaigns.shell import SimulatedConnection
 
 from .outages import Outage
 from .regressions import assert_catches

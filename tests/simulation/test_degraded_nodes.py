@@ -7,7 +7,6 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core import events as ev
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication.replica import Replica
@@ -18,6 +17,7 @@ from quorate.simulation.faults.nodes import DiskFull, DiskStall
 from quorate.simulation.faults.surroundings import ArbiterDown
 from tests.campaigns.disks.campaign import run_seed
 from tests.campaigns.disks.mutants import BUGS
+from tests.campaigns.shell import run_crm
 from tests.simulation.assumed_promises import with_assumed_promises
 
 from .crossed_cluster import form_cluster

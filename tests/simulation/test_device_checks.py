@@ -7,12 +7,12 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.fencing import power_evidence
 from quorate.model.cib.machine_kinds import PHYSICAL
 from quorate.model.fencing.configuration import nodes_running_device
 from quorate.tools.monitor.headlines import failover_risk_lines
 from tests.build import device
+from tests.campaigns.shell import run_crm
 from tests.unit.tools.served_cluster import status
 
 from .powered_cluster import ERROR, HANGS, OFF, Cluster

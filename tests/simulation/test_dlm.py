@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from tests.campaigns.daily.campaign import run_seed
 from tests.campaigns.daily.mutants import BUGS
+from tests.campaigns.shell import run_crm
 
 
 @pytest.mark.parametrize(

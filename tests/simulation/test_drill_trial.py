@@ -10,7 +10,6 @@ import pytest
 from quorate.analysis.drill import trial
 from quorate.analysis.drill.services import DrilledService, drill_objections, find_services
 from quorate.analysis.drill.trial import DrillPlan, DrillRunner
-from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core.effects import RunFenceAgent
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import FenceNodeRequest
@@ -20,6 +19,7 @@ from quorate.tools.failure import CommandFailed
 from quorate.tools.history.text import format_drill
 from tests.campaigns.daily.external_writer_scenarios import _movable_resources
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import SimulatedConnection, run_crm
 
 
 class Site:

@@ -9,7 +9,6 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import build_console_status
 from quorate.core import events as ev
@@ -27,6 +26,7 @@ from quorate.simulation.world import Violation, World
 from quorate.tools.invocation import Invocation
 from quorate.tools.monitor.text import format_simple_status
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_operation, format_primitive
+from tests.campaigns.shell import SimulatedConnection, run_crm
 
 WATCH_NS = 2 * SECOND
 NODES = ("n1", "n2", "n3")
@@ -293,7 +293,7 @@ def test_a_wait_names_a_slow_action_only_at_a_terminal(monkeypatch, is_terminal)
     site = Site(0, [], on_fail="restart")
     site.wait(10)
     monkeypatch.setattr(UnitRunner, "_on_action_end", end_late)
-    monkeypatch.setattr("quorate.analysis.shell.Invocation", partial(Invocation, out_is_tty=is_terminal))
+    monkeypatch.setattr("tests.campaigns.shell.Invocation", partial(Invocation, out_is_tty=is_terminal))
     exit_code, output, _ = run_timed(site, "--wait resource stop site")
     assert exit_code == 0 and output.count("still waiting for the stop of front on n1") == is_terminal
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.node import SimulatedNode
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from tests.campaigns.daily.run import SimulatedDay
 from tests.campaigns.daily.scenarios import check_recovers
+from tests.campaigns.shell import run_crm
 
 WAYS = {
     "node": ("node maintenance {node}", "node ready {node}"),

@@ -6,7 +6,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
 from quorate.core.controller import machine
 from quorate.core.controller.transition import Transition
@@ -15,6 +14,7 @@ from quorate.model.ids import SECOND
 from tests.campaigns.daily import configuration
 from tests.campaigns.daily.run import SimulatedDay
 from tests.campaigns.scheduler_mutants import without_rule
+from tests.campaigns.shell import run_crm
 
 from .regressions import assert_catches
 

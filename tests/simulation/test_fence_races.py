@@ -3,7 +3,6 @@
 import msgspec
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core import events as ev
 from quorate.core.controller import firing
 from quorate.core.fencing import device_times, power_evidence, race_delays, race_times, request_delays, turns
@@ -15,6 +14,7 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.tools.monitor.overview import format_status
 from tests import REPO_ROOT
+from tests.campaigns.shell import run_crm
 from tests.simulation.fence_races import LONG_TOKEN_MS, Device, Pair, simulate_split
 from tests.simulation.pair_race import NODES, split
 from tests.unit.tools.served_cluster import status

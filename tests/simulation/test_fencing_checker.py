@@ -6,7 +6,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.fencing import job_runner
 from quorate.core.fencing.jobs import FenceJob
 from quorate.core.fencing.plan import RebootSplit
@@ -16,6 +15,7 @@ from quorate.model.messages import protocol
 from quorate.simulation.cluster import FENCE_DEVICE_ID
 from tests.campaigns.random_faults.cluster import PlannedCluster
 from tests.campaigns.random_faults.plan import SeedPlan
+from tests.campaigns.shell import run_crm
 from tests.simulation.regressions import assert_catches
 
 

@@ -7,7 +7,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.fencing import job_runner, unfencing
 from quorate.core.manager.clients import fencing_repairs
 from quorate.core.manager.fork_adoption import ForkAdoption
@@ -18,6 +17,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.services import SimulatedResult
 from quorate.simulation.world import World
 from tests.campaigns.daily.configuration import format_cib
+from tests.campaigns.shell import run_crm
 from tests.unit.tools.served_cluster import ask, crm, format_settings, start_cluster, status, wait
 
 from .regressions import assert_catches

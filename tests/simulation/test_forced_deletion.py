@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.analysis.shell import run_crm
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.shell.configuration import StagedCib
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 
 MEMBERS = format_primitive("fs", "Service") + format_primitive("db", "Service", meta={"target-role": "Started"})
 GROUP = f'<group id="shop">{MEMBERS}</group>'

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import ActionsFail
 from tests.campaigns.addresses.cluster import AddressCluster
 from tests.campaigns.addresses.plan import ADDRESS, SERVER, AddressClusterPlan
 from tests.campaigns.addresses.scenarios import SCENARIOS
+from tests.campaigns.shell import run_crm
 
 
 def formed(**fields) -> AddressCluster:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.diagnosis.doctor import summarize_health
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
@@ -17,6 +16,7 @@ from tests.campaigns.daily.configuration import (
     format_primitive,
 )
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import SimulatedConnection, run_crm
 
 NODES = ("n1", "n2")
 FRONT = ConfigurationPiece(

@@ -10,7 +10,6 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import requests
@@ -34,6 +33,7 @@ from quorate.tools.monitor.headlines import top_lines
 from tests.campaigns.addresses.cluster import POLL_NS, AddressCluster
 from tests.campaigns.addresses.plan import ADDRESS, IP, SERVER, AddressClusterPlan
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_primitive
+from tests.campaigns.shell import SimulatedConnection, run_crm
 from tests.simulation.address_helpers import crm
 from tests.simulation.regressions import assert_catches
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
 from quorate.model.cib import status
@@ -15,6 +14,7 @@ from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, 
 from tests.campaigns.daily.mutants import BUGS
 from tests.campaigns.daily.run import SimulatedDay
 from tests.campaigns.runner import bug_applied
+from tests.campaigns.shell import run_crm
 
 from .regressions import assert_catches
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.observers import Observer
 from tests.campaigns.addresses.cluster import AddressCluster
 from tests.campaigns.addresses.plan import ADDRESS, DATABASE, IP, SERVER, AddressClusterPlan
 from tests.campaigns.addresses.scenarios import SCENARIOS
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_nvset, format_primitive
+from tests.campaigns.shell import run_crm
 
 from .address_helpers import assert_undisturbed, crm, formed, inject
 

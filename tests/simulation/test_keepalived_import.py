@@ -8,7 +8,6 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection
 from quorate.migration import steps
 from quorate.migration.keepalived import manage
 from quorate.model.ids import SECOND
@@ -16,6 +15,7 @@ from quorate.simulation.cluster import SimulatedCluster, manager_configurations
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
+from tests.campaigns.shell import SimulatedConnection
 from tests.unit.migration.keepalived_pairs import IP, NODES, instance, plan_of, script
 
 ADDRESS = f"ip-{IP}"

@@ -2,10 +2,10 @@
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.replication.entry_log import EntryLog
 from quorate.model.messages import protocol
 from quorate.model.store import won
+from tests.campaigns.shell import run_crm
 from tests.simulation.fence_races import Device, Pair
 
 

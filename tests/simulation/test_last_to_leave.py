@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from tests.campaigns.shell import run_crm
 
 from .started_anew_helpers import SETTINGS
 

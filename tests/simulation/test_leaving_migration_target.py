@@ -4,12 +4,12 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.controller import run_requests
 from quorate.core.scheduler.order import monitors
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import node as simulated_node
 from tests.campaigns.crossed.campaign import run_seed
+from tests.campaigns.shell import run_crm
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 

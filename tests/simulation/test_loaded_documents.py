@@ -6,7 +6,6 @@ from unittest import mock
 import pytest
 from lxml import etree
 
-from quorate.analysis.shell import SimulatedConnection
 from quorate.core.controller import machine as controller
 from quorate.core.manager import departure, node_elements
 from quorate.core.manager.clients import writes
@@ -14,6 +13,7 @@ from quorate.core.replication.node_section import list_nodes
 from quorate.core.replication.stored import without_internal_sets
 from quorate.model.cib import status
 from quorate.model.messages import protocol
+from tests.campaigns.shell import SimulatedConnection
 
 from .outages import Outage
 from .regressions import assert_catches

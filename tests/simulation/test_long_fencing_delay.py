@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.diagnosis.doctor import DoctorFacts, RunningClusterFacts, examine_cluster
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.model.words import can_localize, in_words
 from quorate.tools.monitor.headlines import top_lines
+from tests.campaigns.shell import SimulatedConnection, run_crm
 from tests.unit.tools.served_cluster import format_settings, status
 
 from .fence_races import LONG_TOKEN_MS, Device, Pair

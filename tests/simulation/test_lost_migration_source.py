@@ -5,13 +5,13 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.replication import apply, establish
 from quorate.model.cib import migrations
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.faults.surroundings import Partition
 from tests.campaigns.crossed.campaign import run_seed
+from tests.campaigns.shell import run_crm
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 

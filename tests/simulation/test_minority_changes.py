@@ -7,11 +7,11 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.replication import provisional
 from quorate.core.replication.entry_log import EntryLog
 from quorate.model.settings.agreed import agreed_settings
 from quorate.model.settings.changes import remove_node
+from tests.campaigns.shell import run_crm
 
 from .outages import WATCHDOG, Outage
 from .regressions import assert_catches

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import idle
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 
 NAMES = ["n1", "n2", "n3"]
 NODE = ("node maintenance {node}", "node ready {node}")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
+from tests.campaigns.shell import run_crm
 
 from .outages import CONFIRMED, Outage, confirm
 

@@ -4,10 +4,10 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.fencing import job_runner, requester
 from quorate.model.ids import SECOND, SELF_FENCING_DEVICE
 from quorate.model.words.reports import format_report
+from tests.campaigns.shell import run_crm
 from tests.simulation.regressions import assert_catches
 from tests.simulation.watchdog_cluster import LOCK, WatchdogCluster
 

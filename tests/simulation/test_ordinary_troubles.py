@@ -6,7 +6,6 @@ import json
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.engines.views import ViewModel
@@ -16,6 +15,7 @@ from tests.campaigns.daily.campaign import find_catching_seed, run_day
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from tests.campaigns.daily.mutants import BUGS
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 from tests.simulation.regressions import without_shipped_settings
 
 PLANTED = (

@@ -6,12 +6,12 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection
 from quorate.diagnosis.doctor import format_point, summarize_health
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.words import LANGUAGES, can_localize
+from tests.campaigns.shell import SimulatedConnection
 
 from .incident_truth import Play, wall
 

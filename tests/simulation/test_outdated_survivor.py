@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.settings.changes import remove_node
 from quorate.model.words import in_words
+from tests.campaigns.shell import run_crm
 from tests.messages import has_message
 
 from .outages import CONFIRMED, LOCK, UNFENCED, WATCHDOG, Outage, confirm

@@ -8,7 +8,6 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.analysis.prediction import EventSimulation
-from quorate.analysis.shell import run_crm
 from quorate.core.controller import current_transition, slots, waves
 from quorate.diagnosis.prediction import LiveState, NodesStop
 from quorate.diagnosis.prediction.estimates import predict_with_estimates
@@ -18,6 +17,7 @@ from quorate.simulation.cluster import SimulatedCluster, manager_configurations
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import World
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from tests.campaigns.shell import run_crm
 from tests.simulation.regressions import assert_catches
 from tests.unit.tools.served_cluster import format_settings
 

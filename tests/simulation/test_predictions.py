@@ -10,13 +10,13 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
 from quorate.diagnosis.prediction import Event, NodeFails, NodesStandBy, NodesStop, ServiceMoves, predict
 from quorate.model.messages import protocol
 from quorate.simulation.observers import Observer
 from tests.campaigns.daily.configuration import format_nvset
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 
 from .day_states import live_state, serving_places, settle
 

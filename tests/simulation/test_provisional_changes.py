@@ -7,7 +7,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core import effects as fx
 from quorate.core.manager.clients import fencing_repairs, overlap_changes
 from quorate.core.replication import establish, provisional, saving, view_change
@@ -18,6 +17,7 @@ from quorate.model.messages.protocol import AttributeSet
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.settings.agreed import agreed_settings
 from quorate.model.store import notes
+from tests.campaigns.shell import SimulatedConnection, run_crm
 
 from .outages import WATCHDOG, Outage
 from .regressions import assert_catches

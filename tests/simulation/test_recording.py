@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from tests.campaigns.daily.campaign import PLAYBOOK
 from tests.campaigns.daily.run import SimulatedDay
 from tests.campaigns.random_faults.campaign import plan_for, run_plan
 from tests.campaigns.random_faults.cluster import PlannedCluster
+from tests.campaigns.shell import run_crm
 
 from .taped import Tapes
 

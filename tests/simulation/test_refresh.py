@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.analysis.shell import run_crm
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 
 
 def test_a_dependent_of_a_promoted_database_keeps_running() -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core import events as ev
 from quorate.core.executor.bursts import FailureBursts
 from quorate.model.ids import SECOND
@@ -15,6 +14,7 @@ from tests.campaigns.daily.configuration import (
     format_primitive,
 )
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 
 
 def find_owners_after_crashes(*pauses_s: int) -> list[str]:

@@ -5,7 +5,6 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from quorate.analysis.shell import run_crm
 from quorate.core.remotes import hosts
 from quorate.core.replication import apply
 from quorate.core.scheduler import pipeline
@@ -24,6 +23,7 @@ from quorate.simulation.remotes import SimulatedRemote
 from tests.campaigns.daily.checkers import MonitorChecker
 from tests.campaigns.daily.configuration import format_primitive
 from tests.campaigns.scheduler_mutants import alter_result, without_rule
+from tests.campaigns.shell import run_crm
 from tests.simulation.regressions import assert_catches
 from tests.simulation.remote_cluster import form_guest, form_remote
 

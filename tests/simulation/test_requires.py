@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.faults.surroundings import Partition
 from tests.campaigns.daily import configuration
@@ -19,6 +18,7 @@ from tests.campaigns.daily.run import SimulatedDay
 from tests.campaigns.random_faults.cluster import PlannedCluster
 from tests.campaigns.random_faults.pairs import plan_for_script
 from tests.campaigns.random_faults.plan import single_service_configuration
+from tests.campaigns.shell import run_crm
 
 NODES = ("n1", "n2", "n3")
 

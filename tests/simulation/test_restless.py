@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from unittest import mock
 
-from quorate.analysis.shell import run_crm
 from quorate.core.controller import backoff
 from quorate.model.ids import SECOND
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 
 from .regressions import assert_catches
 from .started_days import start_web

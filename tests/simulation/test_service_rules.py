@@ -4,7 +4,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
@@ -15,6 +14,7 @@ from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, 
 from tests.campaigns.daily.mutants import BUGS
 from tests.campaigns.daily.run import SimulatedDay
 from tests.campaigns.service_rules import ServiceChecker
+from tests.campaigns.shell import run_crm
 from tests.simulation.regressions import without_shipped_settings
 
 

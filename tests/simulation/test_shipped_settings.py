@@ -5,7 +5,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import MILLISECOND
 from quorate.model.settings.options import TOKEN_MS_DEFAULT, TOKEN_MS_VIRTUAL_IP
 from quorate.simulation.cluster import SimulatedCluster
@@ -18,6 +17,7 @@ from tests.campaigns.disks import campaign as disks
 from tests.campaigns.life import campaign as life
 from tests.campaigns.random_faults import campaign as random_faults
 from tests.campaigns.random_faults import pairs, self_fencing
+from tests.campaigns.shell import run_crm
 from tests.campaigns.storage.run import ControllerPair
 from tests.campaigns.store.run import StorePair
 from tests.campaigns.watching import campaign as watching

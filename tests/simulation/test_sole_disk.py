@@ -6,7 +6,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis import shell
 from quorate.core.manager.clients import fencing_repairs, logged_requests
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.replication import saving
@@ -19,6 +18,7 @@ from quorate.model.state.history import with_change
 from quorate.simulation.faults.nodes import DiskFull, DiskStall
 from quorate.simulation.faults.surroundings import ArbiterDown
 from quorate.tools.pacemaker_commands import crm_attribute
+from tests.campaigns import shell
 from tests.campaigns.crossed.protections import Voters
 
 from .crossed_cluster import form_cluster

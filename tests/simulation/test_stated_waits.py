@@ -8,7 +8,6 @@ from unittest import mock
 import msgspec
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
 from quorate.core.controller.machine import Controller
 from quorate.core.fencing.execution import FenceExecution
@@ -25,6 +24,7 @@ from tests.campaigns.life import campaign as life
 from tests.campaigns.random_faults import self_fencing
 from tests.campaigns.random_faults.campaign import run_seed
 from tests.campaigns.random_faults.pairs import run_script
+from tests.campaigns.shell import run_crm
 from tests.campaigns.stated_waits import StatedWaitChecker, checker
 from tests.campaigns.stated_waits.causes import WaitCauses
 from tests.unit.tools.served_cluster import format_settings

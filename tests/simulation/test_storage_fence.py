@@ -3,7 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from quorate.analysis.shell import run_crm
 from quorate.core.events import MetadataLoaded
 from quorate.core.fencing.metadata import MetadataLoads
 from quorate.core.replication import refuted
@@ -14,6 +13,7 @@ from quorate.simulation.observers import Observer
 from tests.campaigns.daily.configuration import format_cib
 from tests.campaigns.daily.run import SimulatedDay
 from tests.campaigns.daily.scenarios import isolate_node
+from tests.campaigns.shell import run_crm
 from tests.campaigns.stated_waits import StatedWaitChecker
 
 CLOSED = [("san", "off"), ("power", "off"), ("power", "on")]

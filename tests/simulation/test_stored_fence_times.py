@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from quorate.analysis.proof.times import ActionDurations
-from quorate.analysis.shell import run_crm
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib.agent_state import remove_agent_state
 from quorate.model.fencing.configuration import read_devices
@@ -15,6 +14,7 @@ from quorate.model.fencing.stored_times import stored_fence_times
 from quorate.model.ids import SECOND
 from quorate.model.options.lookup import check_cluster_options
 from quorate.simulation.cluster import SimulatedCluster
+from tests.campaigns.shell import run_crm
 from tests.simulation.fence_races import Device, Pair
 from tests.simulation.pair_race import NODES, boot_ids, measure_device, measured_pair, split, survivors
 from tests.unit.tools.served_cluster import crm, start_cluster, wait

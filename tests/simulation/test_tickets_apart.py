@@ -6,7 +6,6 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.manager.clients import ticket_commands
 from quorate.model.ids import SECOND
 from quorate.simulation.cluster import FenceDevice
@@ -15,6 +14,7 @@ from quorate.simulation.faults.nodes import KillManager
 from tests.campaigns.daily.configuration import format_cib
 from tests.campaigns.daily.run import SimulatedDay
 from tests.campaigns.daily.scenarios import heal_network, isolate_node
+from tests.campaigns.shell import run_crm
 from tests.messages import has_message
 
 from .outages import Outage

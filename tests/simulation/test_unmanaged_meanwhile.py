@@ -7,11 +7,11 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.scheduler.order import absent_providers
 from quorate.model.ids import SECOND
 from tests.campaigns.daily.configuration import database, format_cib
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 from tests.simulation.crossed_cluster import form_cluster
 from tests.simulation.regressions import assert_catches
 

@@ -6,11 +6,11 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import SimulatedConnection
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication import node_section
 from quorate.core.scheduler.constraints import defence
 from quorate.model.messages import protocol
+from tests.campaigns.shell import SimulatedConnection
 
 from .outages import Outage
 from .regressions import assert_catches

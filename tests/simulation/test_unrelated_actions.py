@@ -4,11 +4,11 @@ from unittest import mock
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core.controller import current_transition
 from quorate.core.executor.activity import HeldResources
 from quorate.model.ids import SECOND
 from tests.campaigns.scheduler_mutants import without_rule
+from tests.campaigns.shell import run_crm
 
 from .regressions import assert_catches
 from .started_days import start_database, start_web

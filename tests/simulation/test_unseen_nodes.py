@@ -2,10 +2,10 @@
 
 from unittest import mock
 
-from quorate.analysis.shell import SimulatedConnection
 from quorate.core.controller import machine as controller
 from quorate.migration.core.configuration import PAUSE_OPTIONS
 from quorate.model.messages import protocol
+from tests.campaigns.shell import SimulatedConnection
 
 from .outages import Outage
 from .regressions import assert_catches

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.diagnosis.doctor import summarize_health
 from quorate.model.cib import Cib
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.cluster import SimulatedCluster
+from tests.campaigns.shell import run_crm
 from tests.unit.tools.served_cluster import ask, crm, start_cluster, status, wait
 
 # The command that makes the device unusable, words of the wait, and the command that fixes it.

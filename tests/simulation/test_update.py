@@ -8,12 +8,12 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.incidents.summary import format_cause
-from quorate.analysis.shell import run_crm
 from quorate.model.messages import protocol
 from tests.campaigns.daily import update_scenarios
 from tests.campaigns.daily.campaign import PLAYBOOK, run_seed
 from tests.campaigns.daily.mutants import BUGS
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 from tests.simulation.regressions import without_shipped_settings
 
 

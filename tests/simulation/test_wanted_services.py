@@ -8,13 +8,13 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core import events as ev
 from quorate.model.dates.zones import LocalTime, fixed_zone
 from quorate.model.incidents import Incident
 from quorate.model.messages import protocol
 from quorate.tools.invocation import Invocation
 from quorate.tools.monitor.overview import assess_health
+from tests.campaigns.shell import SimulatedConnection, run_crm
 
 from .incident_truth import Play
 

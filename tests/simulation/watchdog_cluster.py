@@ -2,7 +2,6 @@
 
 from pathlib import Path
 
-from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
@@ -12,6 +11,7 @@ from quorate.simulation.services import SimulatedResult
 from quorate.simulation.world import World
 from tests.build import cib_xml
 from tests.campaigns.daily.configuration import format_primitive
+from tests.campaigns.shell import run_crm
 from tests.unit.tools.served_cluster import format_settings
 
 LOCK = """[[arbiters]]

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.base import frames
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -18,6 +17,7 @@ from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from tests.campaigns.shell import SimulatedConnection, run_crm
 
 NODES = ("n1", "n2", "n3", "off", "lost")
 

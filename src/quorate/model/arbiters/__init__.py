@@ -99,6 +99,12 @@ REBOOT_OPTION = KindOption(
     # A node's "rights" are its permission to keep resources, to fence and to fail over.
     description="After a veto, reboot the node at once instead of stopping its services.",
 )
+INSECURE_OPTION = KindOption(
+    name="insecure",
+    value_format=OptionFormat.BOOLEAN,
+    default="false",
+    description="Allow the token to be sent without TLS (over http).",
+)
 
 # The options of each kind of arbiter. Any other option in quorate.toml is an error.
 KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
@@ -122,12 +128,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             required=True,
             description="File with the token of this node or cluster, mode 0600.",
         ),
-        KindOption(
-            name="insecure",
-            value_format=OptionFormat.BOOLEAN,
-            default="false",
-            description="Allow the token to be sent without TLS (over http).",
-        ),
+        INSECURE_OPTION,
     ),
     "disk": (
         KindOption(
@@ -158,12 +159,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             required=True,
             description="File with the token of this node, mode 0600. Each node has its own token.",
         ),
-        KindOption(
-            name="insecure",
-            value_format=OptionFormat.BOOLEAN,
-            default="false",
-            description="Allow the token to be sent without TLS (over http).",
-        ),
+        INSECURE_OPTION,
         KindOption(
             name="report_ms",
             value_format=OptionFormat.NUMBER,

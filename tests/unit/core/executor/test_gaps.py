@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
@@ -18,6 +17,7 @@ from quorate.model.ids import SECOND
 from tests import REPO_ROOT
 from tests.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from tests.campaigns.daily.run import SimulatedDay
+from tests.campaigns.shell import run_crm
 
 from .rig import NOTHING, ExecutorRig, request
 
