@@ -53,7 +53,7 @@ def install(prefix: Path) -> None:
         program.symlink_to(prefix.parent / "python")
     (site_packages,) = prefix.glob("lib/*/site-packages")
     (site_packages / "quorate").symlink_to(_build.installed_directory())
-    for library in ("lxml", "msgspec", "click", "dbus_fast"):
+    for library in ("lxml", "msgspec", "click", "dbus_fast", "webencodings"):
         (site_packages / library).symlink_to(Path(sysconfig.get_path("platlib"), library))
     for script in filter(Path.is_file, (REPO_ROOT / "scripts").iterdir()):
         shutil.copy(script, prefix / "bin")

@@ -9,7 +9,13 @@ from tests.find import COMMENT, IMPORT
 
 UNIT = REPO_ROOT / "tests/unit"
 # Directories for what is not in src/quorate, each with what it tests.
-OTHER_SUBJECTS = {"agents": "agents", "bench": "bench", "machinery": "tests", "repository": "."}
+OTHER_SUBJECTS = {
+    "agents": "agents",
+    "bench": "bench",
+    "campaigns": "tests/campaigns",
+    "machinery": "tests",
+    "repository": ".",
+}
 
 
 def test_each_directory_of_the_unit_tests_has_its_counterpart() -> None:

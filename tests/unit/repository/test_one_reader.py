@@ -59,7 +59,6 @@ FILES_BY_REASON = {
     """,
     "must get the same result as a node with an earlier release": """
         core/quorum/stop_timeouts.py model/cib/holdings.py
-        model/cib/status/fail_counts.py
     """,
 }
 

@@ -240,7 +240,7 @@ def test_a_damaged_file_is_read_up_to_the_damage(tmp_path: Path, quick: None) ->
     [
         (b"", say("recordings.no-recording")),
         (b"PK", say("recordings.no-recording")),
-        (b"quorate recording 9\nx", say("recordings.other-format", number="9", known=8)),
+        (b"quorate recording 10\nx", say("recordings.other-format", number="10", known=9)),
         (b"quorate recording 1\n", say("recordings.no-checkpoint")),
     ],
 )
