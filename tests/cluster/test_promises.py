@@ -179,7 +179,7 @@ def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tm
     boots = pair.boots()
     pair.change_release(second, NEW_START)
     until(lambda: pair.state_formats() == ["3", "3"], "both nodes have stated a promise", seconds=PATIENCE_S)
-    assert "failover-time" not in pair.lab.run("n1", ["cibadmin", "--query"]).stdout
+    assert 'name="failover-time" value="auto"' in pair.lab.run("n1", ["cibadmin", "--query"]).stdout  # as it was set
     for node in NODES:
         pair.change_release(node, old_start)
     assert pair.boots() == boots
