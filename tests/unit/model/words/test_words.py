@@ -84,6 +84,7 @@ PARTS = {
         "core/manager",
         "core/controller",
         "core/lost_nodes/outlook.py",
+        "core/replication/floor.py",
         "model/state/disk_problems.py",
         "model/state/link_faults.py",
         "model/state/optional_parts.py",
