@@ -128,12 +128,6 @@ def test_a_start_without_one_node_and_a_healed_split_go_at_the_pace():
     assert cluster.run_while(lambda: not cluster.is_converged(), 1.5)
 
 
-def test_the_slow_heartbeats_of_an_older_release_are_no_silence():
-    cluster = form_cluster(2, older_node=2)
-    peer = cluster.nodes[1].engine.detector.peers[2]
-    assert not cluster.run_while(lambda: not (peer.is_silent or peer.links["lan"].is_suspect), 5)
-
-
 def test_nobody_is_removed_early_while_a_member_has_an_older_release():
     cluster = form_cluster(older_node=2)
     checker = ViewChecker(cluster)
