@@ -29,6 +29,7 @@ def test_the_same_seed_gives_the_same_run():
 
 def test_a_second_owner_fails_the_run_and_its_replay(monkeypatch):
     monkeypatch.setattr(random_run, "FAULT_NAMES", ("partition",) * 3)
+    monkeypatch.setattr(random_run, "CLUSTER_SIZES", (3,))
     with mutant_applied("lost-is-settled"):
         result = simulate("simulate --seeds 1")
         assert result.exit_code == 1 and "VIOLATION two-owners" in result.output, result.output
