@@ -53,6 +53,7 @@ HERE = {
     "import_progress.py": {"step": "switch"},
     "lab.py": {"name": "hold", "words": "list"},
     "advice.py": {"first": "net0 n1=10.0.0.9"},
+    "simulate.py": {"seed": "1"},
 }
 PAGES = ("arbiters/reference.py",)  # these generate documentation
 SAMPLE = "n1"
