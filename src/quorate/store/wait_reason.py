@@ -41,7 +41,7 @@ def store_wait_reason(
     if "failed" in fence_states:
         return say("store.second-level", because=reason)
     # The manager names the command only after a failure, and an attempt on a dead device can take minutes.
-    is_being_fenced = blocker.code == "device" and "pending" in fence_states
+    is_being_fenced = blocker.code == "device" and "pending" in fence_states and not status.dead_ports
     return say("store.or-confirm", because=reason, node=peer) if is_being_fenced else reason
 
 

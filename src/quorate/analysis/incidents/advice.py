@@ -24,6 +24,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.failure_digests import without_failure_digests
 from quorate.model.cib.health import list_unhealthy
 from quorate.model.ids import MILLISECOND
+from quorate.model.incident_text.losses import advise_inquiry
 from quorate.model.incident_text.steps import pending_actions
 from quorate.model.incident_text.summary import format_duration, format_names, leading_change, root_fact
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
@@ -327,12 +328,10 @@ def _format_inquiry(incident: Incident) -> str:
             f"check the data of {cause.resource}, and make sure that nothing but the cluster starts it "
             "(`quorate doctor` names units that are enabled at boot)"
         )
-    if _is_broken_path(cause):
-        others = format_names(cause.nodes) or "the other nodes"
-        return f"check the network and the firewalls between {cause.node} and {others} (`quorate links`)"
+    if cause.kind is FactKind.NODE_LOST and cause.is_alive:
+        return f"check why quorate exited on {cause.node} (after a reboot: `journalctl -b -1 -e`)"
     if cause.kind is FactKind.NODE_LOST:
-        subject = "why quorate exited" if cause.is_alive else "the power, the network and the kernel log"
-        return f"check {subject} on {cause.node} (after a reboot: `journalctl -b -1 -e`)"
+        return in_words(advise_inquiry(cause, incident))
     if incident.cause is IncidentCause.QUORUM_LOST:
         return "check the other nodes, and the network between the nodes (`quorate links`)"
     if incident.cause is IncidentCause.CLUSTER_RESTARTED:

@@ -17,8 +17,9 @@ import msgspec
 from quorate.analysis.replay.sources import find_recordings
 from quorate.analysis.replay.terminal import format_date_time, parse_time_ns
 from quorate.model.ids import SECOND
+from quorate.model.incident_text.downtimes import known_until
 from quorate.model.incident_text.steps import shorten
-from quorate.model.incident_text.summary import format_cause, format_downtime, format_duration, known_until
+from quorate.model.incident_text.summary import format_cause, format_downtime, format_duration
 from quorate.model.incidents import Incident, IncidentCause, select_incident
 from quorate.model.messages.protocol import StatusReply
 from quorate.tools.backends import open_backend

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from quorate.analysis.replay.sources import RecordingSegment, timed_events
 from quorate.core import events as ev
+from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.incidents.entries import STATE_CHANGING_OPERATIONS as STATE_CHANGING_OPERATIONS
 from quorate.core.incidents.entries import facts_of_entry, summarize_configuration
 from quorate.core.incidents.losses import LossReader
@@ -60,6 +61,7 @@ class FactReader:
         self._rejoined_at: dict[str, int] = {}  # nodes that have rejoined the view, and when
         self._lost_at: dict[str, int] = {}
         self._losses = LossReader()
+        self._carrier = OwnCarrier()
         self._local_node = ""
         self._last_event_at = 0
         self._is_first_view = False  # The manager has started, and has had no view yet.
@@ -101,6 +103,8 @@ class FactReader:
             if needs_zone or recorded_input.kind in (
                 moments.recorded_kind(ev.FromEngine),
                 moments.recorded_kind(ev.ManagerStarted),
+                moments.recorded_kind(ev.NicsChanged),
+                moments.recorded_kind(ev.ClientCarrierChanged),
             ):
                 try:
                     event = moments.unpack_event(recorded_input)
@@ -108,6 +112,8 @@ class FactReader:
                     return
                 if isinstance(event, ev.FromEngine):
                     yield from self._on_engine_event(at, recorded_input.at, event.event)
+                elif isinstance(event, ev.NicsChanged | ev.ClientCarrierChanged):
+                    self._carrier.on_nics_changed(event)
                 elif isinstance(event, ev.WallClock):
                     self._zone = event.zone
                 elif isinstance(event, ev.ManagerStarted):
@@ -121,7 +127,7 @@ class FactReader:
     def _on_checkpoint(self, manager: Manager, at: int) -> Iterator[Fact]:
         self._node_names |= {node_id: name for name, node_id, _ in manager.configuration.nodes}
         self._losses.token_ns = manager.configuration.token_ms * MILLISECOND
-        view = manager.situation.view
+        self._carrier, view = manager.fencer.carrier, manager.situation.view
         self._members = view.members if view is not None else self._members
         self._watched = set(self._members) if manager.situation.synced else self._watched
         if manager.replication is not None:
@@ -201,11 +207,12 @@ class FactReader:
 
     def _on_view_changed(self, at: int, now: int, event: group.ViewChanged) -> Iterator[Fact]:
         view = event.view
+        side = self._losses.describe_side(view, self._node_name, self._carrier, now)
         for node_id in self._members:
             name = self._node_name(node_id)
             if node_id not in view.members and name not in self._nodes_shutting_down:
                 self._lost_at[name] = at
-                loss = self._losses.describe_loss(event, node_id, self._node_name, at, now)
+                loss = self._losses.describe_loss(event, node_id, self._node_name, at, now, side)
                 if self._is_first_view and not loss.is_alive:
                     loss = replace(loss, last_healthy_at=0, reason_text=ABSENT_AT_START_REASON)
                 yield replace(loss, boot_id=self._boot_ids.get(name, ""))

@@ -10,8 +10,9 @@ from quorate.analysis.replay.terminal import format_date_time
 from quorate.core.incidents.timeline import timeline_steps
 from quorate.model.ids import SECOND
 from quorate.model.incident_text import summary
+from quorate.model.incident_text.downtimes import known_until
 from quorate.model.incident_text.steps import format_step, shorten
-from quorate.model.incidents import Incident
+from quorate.model.incidents import Incident, Interruption, total_downtime_ns
 
 
 class ServiceDowntime(msgspec.Struct, frozen=True, kw_only=True):
@@ -73,9 +74,14 @@ def build_document(incident: Incident, source: str, now: int | None) -> Incident
 
 
 def _downtimes(incident: Incident, now: int | None) -> Iterator[ServiceDowntime]:
-    for outages in summary.outages_by_service(incident).values():
+    outages_by_primitive: dict[tuple[str, bool], list[Interruption]] = {}
+    for outage in incident.interruptions:
+        outages_by_primitive.setdefault((outage.resource, outage.is_promoted), []).append(outage)
+    for outages in outages_by_primitive.values():
         first, last = outages[0], outages[-1]
-        min_ns, max_ns = summary.total_downtime_ns(outages, summary.known_until(incident, now))
+        certain = [outage for outage in outages if outage.until is not None or not outage.unconfirmed_node]
+        min_ns, _ = total_downtime_ns(certain, known_until(incident, now))
+        _, max_ns = total_downtime_ns(outages, known_until(incident, now))
         yield ServiceDowntime(
             resource=first.resource,
             service=first.service or first.resource,
@@ -102,7 +108,7 @@ def format_list(incidents: Sequence[Incident], now: int | None) -> Iterator[str]
 def _row(incident: Incident, now: int | None) -> tuple[str, ...]:
     services = list(dict.fromkeys(outage.service or outage.resource for outage in incident.interruptions))
     closed_state = "planned" if incident.is_harmless else "unknown" if incident.ended_at is None else "over"
-    _, downtime_ns = incident.downtime_ns(summary.known_until(incident, now))
+    _, downtime_ns = incident.downtime_ns(known_until(incident, now))
     return (
         incident.id or "-",
         format_date_time(incident.started_at),

@@ -62,12 +62,22 @@ def filter_incidents(incidents: Iterable[Incident], visible_cib: Cib, resources:
         yield replace(
             incident,
             cause=incident.cause if facts[0] is incident.cause_fact else IncidentCause.UNKNOWN,
-            facts=tuple(_without_texts(fact, reasons.get((fact.key, str(fact.rc)), "")) for fact in facts),
+            facts=tuple(
+                _without_texts(_limit_sides(fact, nodes, resources), reasons.get((fact.key, str(fact.rc)), ""))
+                for fact in facts
+            ),
             change=None,
             interruptions=tuple(gaps),
             unfenced_nodes=tuple(node for node in incident.unfenced_nodes if node in nodes),
             failed_devices=tuple(name for name in incident.failed_devices if name in names),
         )
+
+
+def _limit_sides(fact: Fact, nodes: set[str], resources: Collection[str]) -> Fact:
+    if not all(nodes.issuperset(side.nodes) for side in fact.sides):
+        return replace(fact, sides=())
+    sides = (replace(side, started=tuple(name for name in side.started if name in resources)) for side in fact.sides)
+    return replace(fact, sides=tuple(sides))
 
 
 def _without_texts(fact: Fact, visible_reason: LocalizedText) -> Fact:

@@ -44,6 +44,7 @@ class CarrierView(Protocol):
     @property
     def unplugged_nics(self) -> tuple[str, ...]: ...
     def is_unplugged(self, now: int) -> bool: ...
+    def list_dead_ports(self, now: int) -> tuple[str, ...]: ...
 
 
 class CarrierForInputs(CarrierView, Protocol):
@@ -103,6 +104,18 @@ class OwnCarrier:
         if self.has_client_carrier is not None:
             return not self.has_client_carrier
         return bool(self.network_links) and all(now < self._faulty_until.get(link, 0) for link in self.network_links)
+
+    def list_dead_ports(self, now: int) -> tuple[str, ...]:
+        """Return the NICs or else the links of this node's heartbeats, if it can send on none of them.
+
+        Such a node is *cut off*: the silence of the others says nothing about them.
+        """
+        nics = [nic for nic in self._nics if nic.has_heartbeats]
+        if nics and not any(nic.has_carrier for nic in nics):  # A tunnel has no carrier of its own.
+            if dead_nics := tuple(nic.name for nic in nics if nic.has_carrier is False) or self.unplugged_nics:
+                return dead_nics
+        cannot_send = all(now < self._faulty_until.get(link, 0) for link in self.network_links)
+        return self.network_links if cannot_send and not self._nics else ()
 
     def _client_nics(self) -> tuple[Evidence, Sequence[ev.Nic]]:
         """Return the client NICs, which may be none. An interface without a cable, such as a tunnel, is never one."""

@@ -51,6 +51,7 @@ UNANSWERED_KEY, ANSWERED_KEY = "health-check:unanswered", "health-check:answered
 
 def summarize_configuration(cluster: Cluster, *, with_placements: bool = True) -> ConfigurationSummary:
     enabled, single_instance, promotable, ignored, placements = set(), set(), set(), set(), set()
+    members = set()
     for top_resource in cluster.resources:
         for primitive in primitives(top_resource):
             name = primitive_name(primitive.history_id)
@@ -60,6 +61,8 @@ def summarize_configuration(cluster: Cluster, *, with_placements: bool = True) -
                 enabled.add(name)
             if top_resource.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
                 single_instance.add(name)
+            if top_resource is not primitive:
+                members.add((name, top_resource.id))
             if top_resource.promotable:
                 promotable.add(name)
             ignored |= {
@@ -74,6 +77,7 @@ def summarize_configuration(cluster: Cluster, *, with_placements: bool = True) -
         single_instance=frozenset(single_instance),
         harmless=cluster.overlaps.harmless_ids,
         promotable=frozenset(promotable),
+        members=frozenset(members),
         ignored_failures=frozenset(ignored),
         placements=frozenset(placements) if with_placements else None,
     )

@@ -13,7 +13,17 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import numeric_attribute
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption, Placement, primitive_name
+from quorate.model.incidents import (
+    Fact,
+    FactKind,
+    Incident,
+    IncidentCause,
+    Interruption,
+    Placement,
+    Side,
+    primitive_name,
+)
+from quorate.model.incidents.sides import find_observers, list_silences
 from quorate.model.return_codes import OCF_NOT_INSTALLED, OCF_OK, OCF_PROMOTED, OP_STATUS_TIMEOUT
 from quorate.model.state.incidents import StoredRecord
 from quorate.model.words import in_words
@@ -67,6 +77,33 @@ def _read_end_time(record: Element) -> int:
     return max(0, began_at + numeric_attribute(record, "exec-time") * MILLISECOND)
 
 
+def mark_doubts(incident: Incident) -> Incident:
+    """Say of what is down here that a lost node may run it. This is for a side that may be the one that was left out."""
+    if not incident.unfenced_nodes:
+        return incident
+    gaps = (
+        replace(gap, unconfirmed_node=gap.unconfirmed_node or incident.unfenced_nodes[0]) if gap.until is None else gap
+        for gap in incident.interruptions
+    )
+    return replace(incident, interruptions=tuple(gaps))
+
+
+def note_reset(stored: StoredRecord) -> StoredRecord:
+    """Note in the record of the former boot that it ended while this node was alone, and bound by its watchdog."""
+
+    def mark(incident: Incident) -> Incident:
+        losses = list_silences(incident)
+        if not (losses and find_observers(losses[0]).has_watchdog and incident.unfenced_nodes):
+            return incident
+        if all(fact.kind is not FactKind.QUORUM_LOST for fact in incident.facts):
+            return incident
+        sides = (replace(losses[0].sides[0], was_reset=True), *losses[0].sides[1:])
+        facts = (replace(fact, sides=sides) if fact in losses else fact for fact in incident.facts)
+        return replace(incident, facts=tuple(facts))
+
+    return replace(stored, incidents=tuple(map(mark, stored.incidents)))
+
+
 def correct_own_loss(
     stored: StoredRecord, state: ReplicatedState, own_boot: tuple[str, str], live_boots: Collection[tuple[str, str]]
 ) -> StoredRecord:
@@ -92,10 +129,9 @@ def _retell_loss(
     incident: Incident, stored: StoredRecord, state: ReplicatedState, own_boot: tuple[str, str]
 ) -> Incident:
     (node, boot_id), loss = own_boot, incident.cause_fact
-    reason = (
-        f"It had neither crashed nor lost power, because it has itself recorded that it lost contact with {loss.node}"
-    )
-    facts = [replace(loss, node=node, boot_id=boot_id, reason_text=reason, actor="", nodes=())]
+    peers = Side(nodes=(loss.node,))  # Their own account says whether the other lost nodes were with it.
+    own_side = find_observers(loss) if loss.sides else Side(nodes=(node,))
+    facts = [replace(loss, node=node, boot_id=boot_id, actor="", nodes=(), sides=(peers, own_side))]
     for fence in state.fences.values():
         if (result := fence.result) is not None and (result.target, result.boot_id) == own_boot:
             facts += map(clean_fact, facts_of_entry(min(stored.at, max(facts[-1].at, result.at * SECOND)), result))

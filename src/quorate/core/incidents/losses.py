@@ -6,9 +6,10 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
+from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.model.incidents import Fact, FactKind
+from quorate.model.incidents import Fact, FactKind, Side
 from quorate.model.values import parse_digits
 
 from .link_faults import MtuHistory
@@ -45,8 +46,23 @@ class LossReader:
         self._link_failures = {peer: (at + step, has_exited) for peer, (at, has_exited) in self._link_failures.items()}
         self.mtu_history.shift_times(step)
 
+    def describe_side(self, view: group.View, name_of: Callable[[NodeId], str], carrier: CarrierView, now: int) -> Side:
+        """Return this node's side in a view that lacks former members."""
+        side = Side(nodes=tuple(sorted(map(name_of, view.nodes))))
+        if len(side.nodes) > 1:
+            return side
+        began_at, ended_at = self._pause or (0, 0)
+        is_after_pause = ended_at - began_at > self.token_ns and self._find_deaf_since(now) < now
+        dead_ports = carrier.list_dead_ports(now)
+        return replace(
+            side,
+            dead_ports=dead_ports,
+            is_unplugged=bool(dead_ports) and carrier.is_unplugged(now),
+            paused_ns=ended_at - began_at if is_after_pause else 0,
+        )
+
     def describe_loss(
-        self, event: group.ViewChanged, node_id: int, name_of: Callable[[NodeId], str], at: int, now: int
+        self, event: group.ViewChanged, node_id: int, name_of: Callable[[NodeId], str], at: int, now: int, side: Side
     ) -> Fact:
         """Return the fact that a view lacks a former member. `at` is the wall-clock time at the BOOTTIME `now`."""
         name = name_of(NodeId(node_id))
@@ -73,6 +89,7 @@ class LossReader:
             is_estimated=not (is_alive or heard_at),
             is_alive=is_alive,
             reason_text=self.mtu_history.on_node_lost(at, name, self.local_node),
+            sides=() if is_alive else (side,),
         )
         far_ends = dict(event.broken_paths).get(node_id)
         if far_ends is None or is_alive or at - last_healthy_at > self.token_ns // 2:

@@ -8,7 +8,8 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.model.ids import SECOND
-from quorate.model.incidents import Fact, FactKind, Incident
+from quorate.model.incidents import ARRIVING_OPERATIONS, Fact, FactKind, Incident, Side, primitive_name
+from quorate.model.incidents.sides import find_observers, join_sides, list_silences
 from quorate.model.state.incidents import StoredRecord, encode_record
 
 from .bounds import sort_incidents
@@ -39,30 +40,83 @@ def merge_shares(shares: Iterable[Share], at: int) -> StoredRecord:
     """Return all incidents, each in the version that knows most. `at` is the start of the view by this node's clock."""
     ranked = sorted(shares, key=lambda share: (share.rank, len(share.record.running)), reverse=True)
     records = [set_clock(share.record, at) for share in ranked]
-    incidents: dict[str, Incident] = {}
+    versions: dict[str, list[Incident]] = {}
     for record in records:
         for incident in record.incidents:
-            if incident.id not in incidents or incident.progress > incidents[incident.id].progress:
-                incidents[incident.id] = incident
-    for record in records:
-        for incident in record.incidents:
-            incidents[incident.id] = _add_witness(incidents[incident.id], incident.cause_fact)
+            versions.setdefault(incident.id, []).append(incident)
     boots = [record.former_boot for record in records if record.former_boot is not None]
     return replace(
         records[0],
         at=at,
-        incidents=tuple(sort_incidents(incidents.values())),
+        incidents=tuple(sort_incidents(map(_merge_versions, versions.values()))),
         former_boot=max(boots, key=lambda boot: (boot.epoch, boot.alive_at)) if len(boots) == len(records) else None,
     )
 
 
-def _add_witness(incident: Incident, seen: Fact) -> Incident:
-    """Add to a loss what only another node can know, such as that it still heard the lost node."""
-    loss = incident.cause_fact
-    if not (seen.kind is loss.kind is FactKind.NODE_LOST and seen.node == loss.node) or loss.actor:
+def _merge_versions(versions: list[Incident]) -> Incident:
+    """Return the version that knows most, with what only the others can know."""
+    merged = max(versions, key=_rank_version)
+    for other in versions:
+        merged = _add_account(merged, other)
+    return merged
+
+
+def _rank_version(incident: Incident) -> tuple[bool, bool, int]:
+    """A side with a fault of its own has lost nobody, and its starts were needless, unless it has stopped the others."""
+    is_at_fault = any(find_observers(loss).has_own_fault for loss in list_silences(incident))
+    has_stopped_node = any(
+        fact.kind in (FactKind.FENCED, FactKind.CONFIRMED_OFF) or fact.is_self_fencing_wait_over
+        for fact in incident.facts
+    )
+    return has_stopped_node and bool(incident.progress), not is_at_fault, incident.progress
+
+
+def _add_account(incident: Incident, other: Incident) -> Incident:
+    losses, other_losses = list_silences(incident), list_silences(other)
+    if not (losses and other_losses):
         return incident
-    witnessed = replace(loss, actor=seen.actor, nodes=seen.nodes, reason_text=loss.reason_text or seen.reason_text)
-    return replace(incident, facts=tuple(witnessed if fact is loss else fact for fact in incident.facts))
+    loss, seen = losses[0], other_losses[0]
+    observers, lost_nodes = find_observers(seen), {fact.node for fact in other_losses}
+    # The observers of a loss are missing if 0.5.0 has recorded it. They include a node that the other side has lost.
+    is_opposite = loss.node in observers.nodes if observers.nodes else loss.node not in lost_nodes
+    own = loss.sides or ((Side(nodes=(seen.node,)),) if is_opposite else seen.sides[:1])
+    theirs = seen.sides or ((Side(nodes=(loss.node,)),) if is_opposite else ())
+    if is_opposite:
+        theirs = (replace(theirs[0], started=_list_second_copies(other, incident)), *theirs[1:])
+        incident = _add_interruptions(incident, other)
+    sides = join_sides((*own, *theirs))
+    sides = (replace(sides[0], started=()), *sides[1:]) if sides else ()
+    facts = (_add_witness(replace(fact, sides=sides), seen) if fact in losses else fact for fact in incident.facts)
+    return replace(incident, facts=tuple(facts))
+
+
+def _add_witness(loss: Fact, seen: Fact) -> Fact:
+    """Add to a loss what only another node can know, such as that it still heard the lost node."""
+    if seen.node != loss.node or loss.actor:
+        return loss
+    return replace(loss, actor=seen.actor, nodes=seen.nodes, reason_text=loss.reason_text or seen.reason_text)
+
+
+def _list_second_copies(other: Incident, incident: Incident) -> tuple[str, ...]:
+    """Return the services that the other side started while it was apart, although they ran on here."""
+    rejoined_at = next((fact.at for fact in other.facts if fact.kind is FactKind.NODE_REJOINED), other.facts[-1].at)
+    started = {
+        primitive_name(fact.resource)
+        for fact in other.facts
+        if fact.kind is FactKind.ACTION_COMPLETED and fact.operation in ARRIVING_OPERATIONS and fact.at <= rejoined_at
+    }
+    started -= {gap.resource for gap in incident.interruptions}
+    return tuple(dict.fromkeys(gap.service or gap.resource for gap in other.interruptions if gap.resource in started))
+
+
+def _add_interruptions(incident: Incident, other: Incident) -> Incident:
+    """Add the outages that the other side has seen. If neither had a fault, clients may have been able to reach only it."""
+    is_at_fault = any(side.has_own_fault for item in (incident, other) for side in list_silences(item)[0].sides)
+    if is_at_fault or _rank_version(incident)[0] or not other.progress:
+        return incident
+    known = {gap.resource for gap in incident.interruptions}
+    gaps = [gap for gap in other.interruptions if gap.resource not in known and gap.until is not None]
+    return replace(incident, interruptions=(*incident.interruptions, *gaps))
 
 
 def set_clock(record: StoredRecord, at: int) -> StoredRecord:

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
+from quorate.model.incident_text.losses import describe_briefly
 from quorate.model.incidents import Fact, FactKind, Incident
+from quorate.model.words import in_words
 
 NAMES_MAX = 5
 _CAUSES = {
     FactKind.ACTION_FAILED: "{fact.operation} of {fact.resource} failed on {fact.node}: {fact.reason_text}",
     FactKind.MONITOR_RESULT: "{fact.resource} was down on {fact.node}, and was restarted outside the cluster",
     FactKind.MULTIPLE_ACTIVE: "{fact.resource} was found running on {fact.reason_text}",
-    FactKind.NODE_LOST: "{fact.node} was lost",
     FactKind.WAIT_EXPIRED: "{fact.node} was lost",
     FactKind.NODE_REJOINED: "{fact.node} rejoined",
     FactKind.FENCING_REQUESTED: "fencing of {fact.node} was requested: {fact.reason_text}",
@@ -26,14 +27,14 @@ _CAUSES = {
 
 def format_cause(incident: Incident) -> str:
     facts = filter(None, (incident.change, incident.cause_fact, incident.first_failure))
-    return ", then ".join(dict.fromkeys(map(_format_fact, facts)))
+    return ", then ".join(dict.fromkeys(_format_fact(fact, incident) for fact in facts))
 
 
-def _format_fact(fact: Fact) -> str:
+def _format_fact(fact: Fact, incident: Incident) -> str:
     if fact.kind is FactKind.COMMAND:
         return f"{fact.actor} changed the configuration ({'; '.join(fact.changes) or fact.reason_text})"
-    if fact.kind is FactKind.NODE_LOST and fact.is_alive:
-        return f"quorate exited on {fact.node}"
+    if fact.kind is FactKind.NODE_LOST:
+        return f"quorate exited on {fact.node}" if fact.is_alive else in_words(describe_briefly(fact, incident))
     return _CAUSES.get(fact.kind, "the cluster ran {fact.operation} of {fact.resource} on {fact.node}").format(
         fact=fact
     )

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from quorate.model.incident_text.losses import describe_briefly
 from quorate.model.incident_text.steps import (
     format_attribute,
     format_event,
@@ -18,6 +19,7 @@ from quorate.model.incident_text.steps import (
 from quorate.model.incident_text.summary import format_names
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
 from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
+from quorate.model.words import in_words
 
 from .entries import is_operator_request
 
@@ -126,14 +128,12 @@ def _summary_clauses(incident: Incident) -> Iterator[str]:
     for fact in timeline:
         if fact.kind is FactKind.FENCING_REQUESTED:
             fence_targets.add(fact.node)
-        if clause := _summary_clause(
-            fact, is_fence_target=fact.node in fence_targets, is_cause=fact is incident.cause_fact
-        ):
+        if clause := _summary_clause(fact, incident, is_fence_target=fact.node in fence_targets):
             clauses[clause + format_pending_actions(fact, timeline)] = None
     chain = list(clauses)
     yield from (*chain[:1], *chain[1:][-1:])
     resources_by_node: dict[str, list[str]] = {}
-    for name, node in _final_locations(incident).items():
+    for name, node in _name_services(_final_locations(incident), incident).items():
         resources_by_node.setdefault(node, []).append(name)
     for node, resources in resources_by_node.items():
         if node:
@@ -144,7 +144,7 @@ def _summary_clauses(incident: Incident) -> Iterator[str]:
             yield f"{format_names_with_verb(resources)} down"
 
 
-def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
+def _summary_clause(fact: Fact, incident: Incident, *, is_fence_target: bool) -> str:
     match fact.kind:
         case FactKind.COMMAND:
             return f"{fact.actor or 'somebody'} changed the configuration"
@@ -154,7 +154,7 @@ def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str
             return f"{format_names(fact.nodes)} went down"
         case FactKind.SHUTDOWN_REQUESTED:
             return f"{fact.node} was stopped{format_stop_cause(fact) if fact.signal else ''}"
-        case FactKind.ATTRIBUTE if is_cause or is_operator_request(fact):
+        case FactKind.ATTRIBUTE if fact is incident.cause_fact or is_operator_request(fact):
             return format_attribute(fact)
         case FactKind.NODE_REJOINED if not is_fence_target:
             return f"{fact.node} came back"
@@ -165,7 +165,7 @@ def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str
         case FactKind.MULTIPLE_ACTIVE:
             return f"{fact.resource} was found running on {fact.reason_text} at once"
         case FactKind.NODE_LOST if not is_fence_target:
-            return f"{fact.node} was lost"
+            return in_words(describe_briefly(fact, incident))
         case FactKind.FENCED if fact.reason_text == STILL_RUNNING_REASON:
             return f"the device {fact.actor} reported that {fact.node} was off, but it kept running"
         case FactKind.FENCED if fact.actor == WATCHDOG_DEVICE:
@@ -184,6 +184,16 @@ def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str
             return f"{fact.node} had booted"
         case _:
             return ""
+
+
+def _name_services(locations: dict[str, str], incident: Incident) -> dict[str, str]:
+    """Put each service in place of its members. It is down if one of them is."""
+    services = {outage.resource: outage.service for outage in incident.interruptions if outage.service}
+    named: dict[str, str] = {}
+    for name, node in locations.items():
+        service = services.get(name, name)
+        named[service] = named.get(service, node) and node
+    return named
 
 
 def _final_locations(incident: Incident) -> dict[str, str]:

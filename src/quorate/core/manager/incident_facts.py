@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from quorate.core import events as ev
+from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.incidents.availability import AvailabilityTracker
 from quorate.core.incidents.bounds import clean_fact
@@ -76,13 +77,17 @@ class LiveFactReader:
         }
         self._watched, self.companions = {}, {}
 
-    def list_losses(self, event: group.ViewChanged, now: int) -> Iterator[Fact]:
+    def list_losses(self, event: group.ViewChanged, carrier: CarrierView, now: int) -> Iterator[Fact]:
         cluster, view = self._cluster, event.view
         if cluster.configuration.node_id not in view.members:
             self.lose_sight(now)
         self.losses.local_node, self.losses.token_ns = cluster.node, cluster.configuration.token_ms * MILLISECOND
         stayed = set(map(cluster.configuration.name_of, view.transitional))
         self.companions = {name: number for name, number in self.companions.items() if name in stayed}
+        name_of, promised = cluster.configuration.name_of, cluster.promises.records.get(cluster.node)
+        side = self.losses.describe_side(view, name_of, carrier, now)
+        if len(side.nodes) == 1 and promised is not None and promised.promise.has_watchdog:
+            side = replace(side, has_watchdog=True)
         for node_id, was_member in list(self._watched.items()):
             name = cluster.configuration.name_of(node_id)
             record = cluster.state.nodes.get(name)
@@ -96,7 +101,7 @@ class LiveFactReader:
             del self._watched[node_id]
             if node_id in view.nodes:
                 self._watched[node_id] = False
-            fact = self.losses.describe_loss(event, node_id, cluster.configuration.name_of, now + self.offset_ns, now)
+            fact = self.losses.describe_loss(event, node_id, name_of, now + self.offset_ns, now, side)
             self._seen_at[name] = self.losses.replaced_after.get(name, fact.last_healthy_at - self.offset_ns)
             is_alive = fact.is_alive or is_reloading(cluster.state.cib, name)
             if record.presence is not Presence.DOWN:  # The silence of a fenced node is no news.

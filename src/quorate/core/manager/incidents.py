@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.core.effects import ManagerOutput
 from quorate.core.incidents import bounds, cluster_state, hindsight, merging, notices, restarts
 from quorate.core.incidents.entries import is_operator_request
@@ -84,8 +85,9 @@ class IncidentKeeper(ManagerPart):
     TIMERS = (SAVE_TIMER,)
     OPTIONAL = "incidents"
 
-    def __init__(self, cluster: ClusterWithLog[ReplicaForIncidents]) -> None:
+    def __init__(self, cluster: ClusterWithLog[ReplicaForIncidents], carrier: CarrierView) -> None:
         self._cluster = cluster
+        self._carrier = carrier
         self._reader = LiveFactReader(cluster)
         self._record = IncidentRecord(self._reader.configuration, StoredRecord())
         self.is_kept = False  # A driver can run the manager without a record.
@@ -124,7 +126,7 @@ class IncidentKeeper(ManagerPart):
                 outputs += self._send_share(at, may_be_large=False)
             case group.ViewChanged():
                 self._view_began_at, self._exchange = now, None
-                for fact in reader.list_losses(event, now):
+                for fact in reader.list_losses(event, self._carrier, now):
                     self._add(fact, f"{self._view_origin} ended")  # Both sides of a split arrive at the same id.
             case group.EngineDied():
                 reader.lose_sight(now)
@@ -148,6 +150,9 @@ class IncidentKeeper(ManagerPart):
             return None
         at = now + self._reader.offset_ns
         incidents = [*self._list_with_restart(at), *self._record.list_slow_starts(at)]
+        situation = self._cluster.situation
+        if len(situation.online) == 1 or not situation.rights.quorate:
+            incidents = list(map(hindsight.mark_doubts, incidents))
         if is_complete:
             return tuple(incidents)
         latest = select_incident([incident for incident in incidents if not incident.is_ongoing], None)
@@ -226,7 +231,7 @@ class IncidentKeeper(ManagerPart):
             stored = replace(stored, running=(), former_boot=stored.former_boot or boot)
         self._epoch, self._is_new = stored.epoch, loaded is None
         self._former_boot_id = "" if stored.boot_id == event.boot_id else stored.boot_id
-        self._resume(replace(stored, at=at))
+        self._resume(replace(hindsight.note_reset(stored) if self._former_boot_id else stored, at=at))
         return [fx.Report(severity="warning", code="incidents-unreadable", fields={})] if data and not loaded else []
 
     def _resume(self, stored: StoredRecord) -> None:

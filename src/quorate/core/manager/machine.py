@@ -166,7 +166,9 @@ class Manager:
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration, self.silences)
         self.votequorum_wait = VotequorumWait(cluster)
         # what the cluster is waiting for, for the status
-        self.waiting_for = WaitReporter(cluster, self.arbitration_inputs, self.controller, signs, self.votequorum_wait)
+        self.waiting_for = WaitReporter(
+            cluster, self.arbitration_inputs, self.controller, signs, self.votequorum_wait, self.fencer.carrier
+        )
         self.degraded_nodes = DegradedNodeReporter(cluster)
         self.first_cib_merge = FirstCibMerge()
         self.fork_adoption = ForkAdoption(cluster)
@@ -175,7 +177,7 @@ class Manager:
         self.members = NodeElementUpkeep(cluster)  # adds missing members to the CIB's `nodes` section
         self.updating = RollingUpdateCoordinator(cluster, self.controller)  # rolling updates
         self.losses = NodeLossHistory(cluster, arbitration)  # the history of node losses
-        self.incidents = IncidentKeeper(cluster)
+        self.incidents = IncidentKeeper(cluster, self.fencer.carrier)
         tickets = TicketCommands(cluster)
         self.restart_facts = RestartFacts(  # what the next manager in this boot must know
             cluster,

@@ -476,6 +476,7 @@ CLASSES: dict[str, type] = {
     "incident-placement": model_incidents.Placement,
     "incident-record": incidents_record.IncidentRecord,
     "incident-share": incidents_merging.Share,
+    "incident-side": model_incidents.Side,
     "incident-stored-record": state_incidents.StoredRecord,
     "incident-tracked-interruption": incidents_availability.TrackedInterruption,
     "incidents-shared": entries.IncidentsShared,

@@ -8,6 +8,7 @@ import msgspec
 
 from quorate.core.scheduler.cluster import Operation
 from quorate.model.ids import SECOND
+from quorate.model.incident_text.losses import describe_briefly
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
 from quorate.model.incidents.incident_reasons import list_clause_keys, list_started_resources
 from quorate.model.sentences import LocalizedText, Sentence, say
@@ -61,7 +62,7 @@ def format_cause(incident: Incident, *, with_failure: bool = True, with_reason: 
     if failure is not None and not with_reason:
         failure = msgspec.structs.replace(failure, reason_text="", reason_message="")
     facts = (trigger, failure if with_failure else None)
-    messages = [message for fact in facts if fact is not None and (message := _format_fact(fact)) is not None]
+    messages = [message for fact in facts if fact is not None and (message := _format_fact(fact, incident)) is not None]
     return join_sentences(*messages) if len(messages) == 2 else next(iter(messages), "")
 
 
@@ -74,7 +75,7 @@ def _reason_of(fact: Fact) -> LocalizedText:
     return message_or_fallback(fact.reason, fact.reason if isinstance(fact.reason, str) else fact.reason_text)
 
 
-def _format_fact(fact: Fact) -> Sentence | None:
+def _format_fact(fact: Fact, incident: Incident) -> Sentence | None:
     name, node = primitive_name(fact.resource), fact.node
     reason = _reason_of(fact)
     reason = reason.rstrip(" .") if isinstance(reason, str) else reason  # More text follows it.
@@ -86,7 +87,7 @@ def _format_fact(fact: Fact) -> Sentence | None:
             action = say("outage.action", operation=fact.operation, name=name, node=node)
             return say("outage.action-failed", action=action, detail=detail)
         case FactKind.NODE_LOST:
-            return say("outage.daemons-exited" if fact.is_alive else "cluster.mark-lost", node=node)
+            return say("outage.daemons-exited", node=node) if fact.is_alive else describe_briefly(fact, incident)
         case FactKind.MULTIPLE_ACTIVE:
             return say("cluster.was-twice", name=name, nodes=fact.nodes)
         case FactKind.FENCING_REQUESTED:

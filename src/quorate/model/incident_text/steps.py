@@ -51,6 +51,8 @@ def format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
             return "" if is_fence_target else f"{fact.node} is not heard on {fact.reason_text}"
         case FactKind.NODE_LOST if fact.is_alive:
             return f"quorate has exited on {fact.node}, but the machine is still running"
+        case FactKind.NODE_LOST if fact.sides and fact.sides[0].has_own_fault and not is_fence_target:
+            return f"{fact.sides[0].nodes[0]} LOST CONTACT with {fact.node}"
         case FactKind.NODE_LOST:
             return (
                 f"{fact.node} is silent"

@@ -5,18 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.model.agents import error_output
-from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
+from quorate.model.ids import SECOND
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, Interruption, is_failure, primitive_name
 from quorate.model.incidents.incident_reasons import (
-    ABSENT_AT_START_REASON,
     drop_known_clauses,
     is_startup_fencing,
     list_clause_keys,
     was_unmonitored,
 )
-from quorate.model.sentences import Sentence
-from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
+from quorate.model.sentences import Sentence, say
+from quorate.model.state.fencings import STILL_RUNNING_REASON
+from quorate.model.words import in_words
 
+from .downtimes import OUTAGE_TOLERANCE_NS, ServiceOutage, describe_uncertainty, list_service_outages
+from .losses import describe_consequences, describe_loss, list_joint_losses
 from .steps import (
     format_event,
     format_pending_actions,
@@ -27,24 +29,23 @@ from .steps import (
 
 NAMES_MAX = 4  # Further services in one line are only counted.
 OUTPUT_LINES_MAX, OUTPUT_LINE_LENGTH_MAX = 3, 160
-OUTAGE_TOLERANCE_NS = 200 * MILLISECOND  # Two estimates of an outage that differ by no more than this are shown as one.
-_UNKNOWN_LOSS = "Cause unknown: a power loss, a crash, a hang and a network fault at either end look the same from here"
 _EXIT_CODES = ("failures.killed", "failures.exited", "failures.gone", "failures.out-of-memory")
 
 
 def format_summary(incident: Incident, now: int | None, waiting_members: Sequence[str] = ()) -> Iterator[str]:
     """Yield at most six lines. `now` is None if it is not known whether the open interruptions have ended."""
     waiting = f"; also {format_names(waiting_members)} (later in the group)" if waiting_members else ""
-    yield f"Unavailable: {format_downtime(incident, now)}{_format_range_note(incident)}{waiting}"
+    yield f"Unavailable: {format_downtime(incident, now)}{_format_range_note(incident, now)}{waiting}"
     cause = root_fact(incident)
     yield f"Cause: {format_cause(incident)}"
     yield from _format_output(cause)
     if (change := leading_change(incident)) is not None and change != cause:
         text = format_step(change, is_fence_target=False, is_cause=True)
         yield f"Change: {format_duration(max(0, cause.at - change.at))} earlier, {text}"
-    joint_losses = _list_joint_losses(cause, incident)
+    joint_losses = list_joint_losses(cause, incident)
     failures = [fact for fact in incident.independent_failures if fact not in joint_losses]
-    outcome = ". ".join(filter(None, (_format_quorum_loss(incident), _format_fencing(incident))))
+    outcomes = _format_quorum_loss(incident), _format_fencing(incident), in_words(describe_consequences(incident))
+    outcome = ". ".join(filter(None, outcomes))
     if later_failures := [fact for fact in failures if _failure_key(fact) != _failure_key(cause)]:
         text = _format_failure(later_failures[-1], incident, format_reason(cause))
         yield f"Then: {text.removesuffix('.')}. {outcome}" if outcome else f"Then: {text}"
@@ -58,18 +59,6 @@ def _format_quorum_loss(incident: Incident) -> str:
     """Name a loss of quorum that followed from the cause."""
     losses = (fact for fact in incident.facts if fact.kind is FactKind.QUORUM_LOST and fact is not incident.cause_fact)
     return next((f"{format_names(loss.nodes)} lost quorum" for loss in losses if loss.nodes), "")
-
-
-def _list_joint_losses(loss: Fact, incident: Incident) -> list[Fact]:
-    """Return the unexplained losses that were noticed at the same moment as this one, including itself."""
-    losses = [
-        fact
-        for fact in incident.facts
-        if fact.kind is FactKind.NODE_LOST
-        and fact.at == loss.at
-        and not (fact.is_alive or fact.has_rebooted or fact.actor or fact.reason_text)
-    ]
-    return losses if loss in losses else []
 
 
 def _format_fencing(incident: Incident) -> str:
@@ -157,51 +146,18 @@ def _format_failure(fact: Fact, incident: Incident, earlier_reason: str = "") ->
             return f"{format_event(onset, onset.event)}, and {text}"
         return text
     during = format_pending_actions(fact, incident.facts)
-    if fact.kind is FactKind.NODE_LOST and fact.has_rebooted:
-        return f"{fact.node} rebooted without a shutdown{during}, and was back before the other nodes missed it"
-    if fact.kind is FactKind.NODE_LOST and fact.actor:
-        return f"{_format_broken_path(fact)}{during}. {fact.reason_text}".removesuffix(". ")
-    if fact.kind is FactKind.NODE_LOST and fact.reason_text == ABSENT_AT_START_REASON:
-        return f"{fact.node} is missing. {fact.reason_text}"
-    if fact.kind is FactKind.NODE_LOST and not fact.is_alive:
-        detail = fact.reason_text or _format_loss_cause(fact, incident)
-        if len(losses := _list_joint_losses(fact, incident)) > 1:
-            names = format_names([loss.node for loss in losses])
-            detail = detail if detail == _UNKNOWN_LOSS else f"{fact.node}: {detail}"
-            return f"contact with {names} was lost at the same moment, on all heartbeat links{during}. {detail}"
-        return f"{fact.node} stopped answering on all heartbeat links{during}. {detail}"
+    if fact.kind is FactKind.NODE_LOST and (fact.has_rebooted or not fact.is_alive):
+        return in_words(describe_loss(fact, incident, during))
+    if fact.kind is FactKind.NODE_REJOINED and fact.has_rebooted and has_ended_services(fact, incident):
+        return in_words(say("losses.left-running", node=fact.node))
     if fact.kind is FactKind.FENCING_REQUESTED:
         return f"the fencing of {fact.node} was requested: {format_reason(fact)}"
     return format_step(fact, is_fence_target=False, is_cause=True) + during
 
 
-def _format_broken_path(loss: Fact) -> str:
-    """Describe the loss of a node whose heartbeats still reached a member."""
-    if loss.actor in loss.nodes:
-        return f"heartbeats from {loss.actor} no longer reached {loss.node}, although {loss.actor} still heard it"
-    outcome = f"{loss.node} was left out of the membership, although {loss.actor} still heard it"
-    if not loss.nodes:
-        return outcome
-    return f"the heartbeat path between {format_names(loss.nodes)} and {loss.node} broke. {outcome}"
-
-
-def _format_loss_cause(loss: Fact, incident: Incident) -> str:
-    """Say what is known of a lost node. A device reports no time if it found the node off."""
-    # Only the first attempt counts, because a failed one may have switched the node off.
-    results = (fact for fact in incident.facts if fact.kind in (FactKind.FENCED, FactKind.FENCING_FAILED))
-    result = next((fact for fact in results if fact.node == loss.node and fact.at >= loss.at), None)
-    if (
-        incident.id
-        and result is not None
-        and result.kind is FactKind.FENCED
-        and result.actor not in ("", SELF_FENCING_DEVICE, WATCHDOG_DEVICE)
-        and not (result.duration_ns or result.reason)
-    ):
-        return f"The fence device {result.actor} found it already off"
-    returns = (fact for fact in incident.facts if fact.kind is FactKind.NODE_REJOINED and fact.node == loss.node)
-    if (back := next((fact for fact in returns if fact.at >= loss.at), None)) is not None and not back.has_rebooted:
-        return "It came back without a reboot. Cause unknown: a hang and a network fault look the same from here"
-    return _UNKNOWN_LOSS
+def has_ended_services(back: Fact, incident: Incident) -> bool:
+    """Return whether the return of a node has shown that the services that it left running are gone."""
+    return any(gap.since < gap.detected_at == back.at for gap in incident.interruptions)
 
 
 def _format_output(fact: Fact) -> Iterator[str]:
@@ -226,55 +182,44 @@ def format_duration(ns: int) -> str:
 
 
 def service_label(outage: Interruption) -> str:
-    return f"{outage.resource} (promoted)" if outage.is_promoted else outage.resource
-
-
-def outages_by_service(incident: Incident) -> dict[str, list[Interruption]]:
-    outages: dict[str, list[Interruption]] = {}
-    for outage in incident.interruptions:
-        outages.setdefault(service_label(outage), []).append(outage)
-    return outages
-
-
-def total_downtime_ns(outages: Sequence[Interruption], now: int) -> tuple[int, int]:
-    """Return the shortest and the longest possible sum of these interruptions."""
-    bounds = [outage.downtime_ns(now) for outage in outages]
-    return sum(low for low, _ in bounds), sum(high for _, high in bounds)
+    name = outage.service or outage.resource
+    return f"{name} (promoted)" if outage.is_promoted else name
 
 
 def format_downtime(incident: Incident, now: int | None) -> str:
     """Name each service with the total length of its outages. Those that are still down come first."""
-    parts = []
-    services = outages_by_service(incident).items()
-    for service, outages in sorted(services, key=lambda item: all(outage.until is not None for outage in item[1])):
-        is_end_unknown = now is None or not incident.is_ongoing
-        min_ns, max_ns = total_downtime_ns(outages, known_until(incident, now))
-        count = sum(outage.count for outage in outages)
-        length = format_duration(max_ns)
-        if any(outage.until is None for outage in outages):
-            length = f"at least {format_duration(min_ns)}" if is_end_unknown else f"{format_duration(min_ns)} so far"
-        elif max_ns - min_ns > OUTAGE_TOLERANCE_NS * count:
-            length = f"{format_duration(min_ns) if 'min' in length else f'{min_ns / SECOND:.1f}'} to {length}"
-        parts.append(f"{service} for {length}" + (f" in {count} parts" if count > 1 else ""))
+    is_end_unknown = now is None or not incident.is_ongoing
+    parts = [_format_outage(outage, is_end_unknown=is_end_unknown) for outage in list_service_outages(incident, now)]
     if omitted_count := len(parts[NAMES_MAX:]) + incident.omitted_interruptions:
         parts[NAMES_MAX:] = [f"and {omitted_count} more"]
     is_unknown = incident.cause in (IncidentCause.RECORDING_GAP, IncidentCause.CLUSTER_RESTARTED)
     return "; ".join(parts) or ("not known" if is_unknown else "no service")
 
 
-def known_until(incident: Incident, now: int | None) -> int:
-    """Return the time up to which the open interruptions are known to have lasted."""
-    return now if now is not None and incident.is_ongoing else incident.last_activity_at
+def _format_outage(outage: ServiceOutage, *, is_end_unknown: bool) -> str:
+    least, length = format_duration(outage.least_ns), format_duration(outage.most_ns)
+    if outage.is_open:
+        length = f"at least {least}" if is_end_unknown else f"{least} so far"
+    elif outage.is_range:
+        length = f"{least if 'min' in length else least.removesuffix(' s')} to {length}"
+    return f"{service_label(outage.gaps[0])} for {length}" + (f" in {outage.count} parts" if outage.count > 1 else "")
 
 
-def _format_range_note(incident: Incident) -> str:
+def _format_range_note(incident: Incident, now: int | None) -> str:
     """Say why a downtime is a range, or is not certain."""
-    if nodes := sorted({outage.unconfirmed_node for outage in incident.open_interruptions} - {""}):
-        return f" (unless still running on {format_names(nodes)})"
+    nodes = sorted({outage.unconfirmed_node for outage in incident.open_interruptions} - {""})
+    notes = (
+        f"unless still running on {format_names(nodes)}" if nodes else _format_detection_note(incident),
+        in_words(describe_uncertainty(incident, list_service_outages(incident, now))),
+    )
+    return f" ({'; '.join(filter(None, notes))})" if any(notes) else ""
+
+
+def _format_detection_note(incident: Incident) -> str:
     start_times = {outage.since for outage in incident.interruptions}
     for fact in incident.facts:
         if fact.is_estimated and fact.last_healthy_at in start_times:
-            return f" (estimated: it is unknown when {fact.node} was last heard)"
+            return f"estimated: it is unknown when {fact.node} was last heard"
     uncertain_resources = {
         outage.resource
         for outage in incident.interruptions
@@ -284,12 +229,12 @@ def _format_range_note(incident: Incident) -> str:
         if fact.kind is not FactKind.ACTION_FAILED or primitive_name(fact.resource) not in uncertain_resources:
             continue
         if fact.operation == "migrate_to":
-            return f" (it is unknown how long {fact.resource} served during its failed migration)"
+            return f"it is unknown how long {fact.resource} served during its failed migration"
         if was_unmonitored(fact) and fact.onset is None:
-            return f" ({fact.resource} failed at an unknown time while it was not monitored)"
+            return f"{fact.resource} failed at an unknown time while it was not monitored"
         if fact.interval_ns:
             if fact.onset is None:
-                return f" ({fact.resource} failed at an unknown time between two monitors)"
+                return f"{fact.resource} failed at an unknown time between two monitors"
             if fact.failed_at == fact.at:
-                return " (the longer time counts from the event, the shorter one from the failed monitor)"
+                return "the longer time counts from the event, the shorter one from the failed monitor"
     return ""

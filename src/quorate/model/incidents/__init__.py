@@ -43,6 +43,7 @@ class ConfigurationSummary(msgspec.Struct, frozen=True, kw_only=True):
     single_instance: frozenset[str] = msgspec.field(default=frozenset(), name="lonely")
     harmless: frozenset[str] = frozenset()  # Those of them of which a second copy does no harm.
     promotable: frozenset[str] = frozenset()
+    members: frozenset[tuple[str, str]] = frozenset()  # (primitive, the top-level resource that contains it)
     # (primitive, operation) pairs with on-fail=ignore.
     ignored_failures: frozenset[tuple[str, str]] = msgspec.field(default=frozenset(), name="ignored")
     # What runs where; None if that is to be derived from the facts.
@@ -61,7 +62,23 @@ class ConfigurationSummary(msgspec.Struct, frozen=True, kw_only=True):
         return name in self.harmless
 
     def find_service(self, name: str) -> str:
-        return ""
+        return next((service for member, service in self.members if member == name), "")
+
+
+class Side(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The nodes that stayed together when contact with others was lost, and what a lone one knew about itself."""
+
+    nodes: tuple[str, ...] = ()
+    dead_ports: tuple[str, ...] = ()  # All its heartbeat NICs, if none of them had a carrier and an address.
+    is_unplugged: bool = False  # The NICs that lead to its clients had no carrier either.
+    paused_ns: int = 0  # It had just stood still for this long.
+    has_watchdog: bool = False  # It had promised that its watchdog resets it without a majority.
+    was_reset: bool = False  # With that promise, it went down before it had a majority again.
+    started: tuple[str, ...] = ()  # The services of which it started a second copy, unknown to the recording side.
+
+    @property
+    def has_own_fault(self) -> bool:
+        return bool(self.dead_ports or self.paused_ns)
 
 
 class FactKind(enum.Enum):
@@ -132,6 +149,8 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     signal: entries.StopSignal | None = None  # The signal that made a node leave.
     boot_id: str = ""  # The boot of the node that was lost or fenced.
     changes: tuple[str, ...] = ()  # What a command changed, such as "vip: ip=10.0.0.9 (was ip=10.0.0.8)".
+    # For a lost node: the side that recorded the loss, and then those that have given their own account of it.
+    sides: tuple[Side, ...] = ()
 
     @property
     def reason(self) -> LocalizedText:
@@ -217,6 +236,20 @@ class Interruption(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
         return max(0, end - self.detected_at - uncertain_ns), max(0, end - self.since)
 
 
+def total_downtime_ns(gaps: Sequence[Interruption], now: int) -> tuple[int, int]:
+    """Return the shortest and the longest time for which any of the interrupted resources can have been down."""
+    totals: dict[str, tuple[int, int]] = {}
+    spanned_ns = covered_until = 0
+    for gap in sorted(gaps, key=lambda gap: gap.since):
+        (low, high), (earlier_low, earlier_high) = gap.downtime_ns(now), totals.get(gap.resource, (0, 0))
+        totals[gap.resource] = earlier_low + low, earlier_high + high
+        end = now if gap.until is None else gap.until
+        spanned_ns += max(0, end - max(gap.since, covered_until))
+        covered_until = max(covered_until, end)
+    lows, highs = zip((0, 0), *totals.values(), strict=True)
+    return max(lows), max(*highs, min(spanned_ns, sum(highs)))
+
+
 class IncidentCause(enum.Enum):
     """The kinds of first cause of an incident."""
 
@@ -278,13 +311,17 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
 
     def downtime_ns(self, now: int) -> tuple[int, int]:
         """Return the shortest and the longest possible downtime of the service that was down for longest."""
-        totals: dict[str, tuple[int, int]] = {}
-        for interruption in self.interruptions:
-            low, high = interruption.downtime_ns(now)
-            earlier_low, earlier_high = totals.get(interruption.resource, (0, 0))
-            totals[interruption.resource] = earlier_low + low, earlier_high + high
-        lows, highs = zip((0, 0), *totals.values(), strict=True)
+        totals = (total_downtime_ns(gaps, now) for gaps in self.interruptions_by_service.values())
+        lows, highs = zip((0, 0), *totals, strict=True)
         return max(lows), max(highs)
+
+    @property
+    def interruptions_by_service(self) -> dict[tuple[str, bool], list[Interruption]]:
+        """The interruptions by top-level resource, and by whether only its promoted role was missing."""
+        gaps: dict[tuple[str, bool], list[Interruption]] = {}
+        for gap in self.interruptions:
+            gaps.setdefault((gap.service or gap.resource, gap.is_promoted), []).append(gap)
+        return gaps
 
     @property
     def is_ongoing(self) -> bool:

@@ -546,6 +546,8 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     fence_race: FenceRacePrediction | None = None  # None unless two online nodes could fence each other.
     # The NICs by which clients reach the answering node, if none of them has a carrier. It then goes last in a race.
     unplugged_nics: tuple[str, ...] = ()
+    # The heartbeat ports of the answering node, if it is alone and all of them are down. It is then the one cut off.
+    dead_ports: tuple[str, ...] = ()
     # Summaries of the open incidents and of the latest closed one, oldest first. None if the record is unavailable.
     incidents: tuple[Incident, ...] | None = None
     # The doctor's newest verdict. None if there is none, or if ACLs restrict this user.

@@ -1,0 +1,63 @@
+"""What an incident and the status say about a lost contact between nodes, and about the downtime that followed.
+
+{during} names the actions that were in flight. A line break in a template marks the start of the remedy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SENTENCES: Mapping[str, str] = {
+    # The status of a node whose own heartbeat ports are down.
+    "cut-off-banner": (
+        "THIS NODE IS CUT OFF: {ports:listed} {ports:has|have} no carrier or no address, so it cannot tell what "
+        "{nodes:listed} {nodes:is|are} doing. Ask there"
+    ),
+    "cut-off-wait": (
+        "{problem}. \n{look}The other nodes may be running, because this node is cut off: check `ip address`, the cable "
+        "and the switch port of {ports:listed} here. If that is a direct cable, the node at its other end may be off "
+        "instead (docs/troubleshoot/incidents.md)"
+    ),
+    "cut-off-refusal": "{problem}. This node is cut off: repair {ports:listed} here, or use another node",
+    # Causes.
+    "two": "{first}. {second}",
+    "rebooted": "{node} rebooted without a shutdown{during}, and was back before the other nodes missed it",
+    "silent": "{node} stopped answering on all heartbeat links{during}",
+    "all-silent": "contact with {nodes:row} was lost at the same moment, on all heartbeat links{during}",
+    "of-node": "{node}: {detail}",
+    "found-off": "The fence device {device} found it already off",
+    "came-back": "It came back without a reboot. Cause unknown: a hang and a network fault look the same from here",
+    "unknown": "Cause unknown: a power loss, a crash, a hang and a network fault at either end look the same from here",
+    "missing": "{node} is missing",
+    "unheard-there": "heartbeats from {other} no longer reached {node}, although {other} still heard it{during}",
+    "left-out": "{node} was left out of the membership, although {other} still heard it{during}",
+    "path-broke": "the heartbeat path between {nodes:row} and {node} broke",
+    "cut-off": "{node} was cut off",
+    "ports-dead": "{node} was cut off: its own heartbeat {ports:port|ports} {ports:listed} had no carrier or no address",
+    "paused": "{node} stood still for {seconds} s, as a paused or overloaded machine does",
+    "may-run": "It lost contact with {nodes:listed}, which may be running",
+    "direct-cable": "A direct cable also loses its carrier when the node at its other end is off",
+    "kept-running": "{nodes:listed} had no fault, and kept running",
+    "split": "the cluster split into {sides:and}",
+    "side": "({nodes:row})",
+    "both-sides": (
+        "{split}: each side kept running, and lost contact with the {others:other|others} on all heartbeat links. No "
+        "node found a fault in its own ports"
+    ),
+    "reset": "{node} was reset by its watchdog, because it had lost the majority",
+    "also-started": "Meanwhile {nodes:listed} started {names:several} too",
+    "left-running": (
+        "{node} was rebooted while the cluster left its services alone, as it does in maintenance, and the reboot "
+        "ended them"
+    ),
+    # Next steps.
+    "step-ports": "check the cable, the switch port and the addresses of {ports:listed} on {node}",
+    "step-paused": "find out why {node} stood still (the log of its hypervisor, its load and its kernel log)",
+    "step-network": "check the network and the firewalls between the nodes (`quorate links`)",
+    "step-path": "check the network and the firewalls between {node} and {nodes:row} (`quorate links`)",
+    "step-node": "check the power, the network and the kernel log on {node} (after a reboot: `journalctl -b -1 -e`)",
+    # Notes on the downtime.
+    "counted-from-silence": "counted from when {node} fell silent; at least {seconds} s if clients could still reach it",
+    "served-on": "{node} kept running: the shorter time applies if clients could reach it",
+    "no-sight": "it is not known whether clients could reach {nodes:listed}",
+}
