@@ -334,7 +334,7 @@ def _format_inquiry(incident: Incident) -> str:
         return in_words(advise_inquiry(cause, incident))
     if incident.cause is IncidentCause.QUORUM_LOST:
         return "check the other nodes, and the network between the nodes (`quorate links`)"
-    if incident.cause is IncidentCause.CLUSTER_RESTARTED:
+    if incident.cause is IncidentCause.CLUSTER_RESTARTED and not cause.reason:
         return "find out why the nodes went down (`journalctl -b -1 -e`; a power failure leaves no entry)"
     if (
         cause.kind is FactKind.ATTRIBUTE

@@ -17,7 +17,7 @@ from quorate.model.dates.time import clamp_to_calendar
 from quorate.model.sentences import say
 
 from ..reading.texts import message_text
-from ..values import Bar, DownPeriod, Downtime, Mark, Text, TimeLine
+from ..values import Bar, DownPeriod, Mark, Text, TimeLine
 from ..web.elements import Child, Element, element
 from . import paths
 from .document import PageView, button, page_document, section
@@ -26,6 +26,7 @@ from .marks import IconName, icon
 from .outage import find_outage, offer_repairs
 from .overview import question_sections
 
+TENTHS_S_MAX = 120
 EVENT_ICONS: Mapping[str, IconName] = {
     "lost": "error",
     "fencing": "warning",
@@ -48,11 +49,7 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
     if incident.ended_at is None:
         period_text = i18n("pages.goes-on", at=i18n.format_time(incident.began_at))
     else:
-        period_text = i18n(
-            "pages.lasted",
-            at=i18n.format_time(incident.began_at),
-            span=i18n.format_duration(incident.ended_at - incident.began_at),
-        )
+        period_text = i18n("pages.lasted", at=i18n.format_time(incident.began_at), span=_format_length(i18n, timeline))
     return page_document(
         view,
         f"{i18n('pages.incident')} {i18n.format_time(incident.began_at)} \u00b7 {view.status.cluster}",
@@ -71,6 +68,14 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
         else None,
         list(_log_offers(view, timeline)) if view.may_act else None,
     )
+
+
+def _format_length(i18n: Localizer, timeline: TimeLine) -> str:
+    """Return the length of an incident that is over. A short one has tenths of a second, as in `quorate explain`."""
+    incident, seconds = timeline.incident, timeline.duration_s
+    if seconds is None:
+        return i18n.format_duration((incident.ended_at or incident.began_at) - incident.began_at)
+    return i18n("pages.seconds", count=seconds) if seconds < TENTHS_S_MAX else i18n.format_duration(seconds)
 
 
 def _summary(view: PageView, timeline: TimeLine) -> Element:
@@ -96,12 +101,15 @@ def _with_command(i18n: Localizer, text: Text | None) -> Child:
     return [i18n.text(text), [" ", element("code", text.command)] if text.command else None]
 
 
-def _format_outages(i18n: Localizer, timeline: TimeLine) -> Iterator[str]:
-    """Yield a line for each resource. Those that are not known to run again come first."""
-    unfinished = [period for period in timeline.down_periods if period.ended_at is None or period.is_end_unknown]
-    yield from (_format_unfinished(i18n, period) for period in unfinished)
-    names = {period.resource for period in unfinished}
-    yield from (_format_downtime(i18n, downtime) for downtime in timeline.downtimes if downtime.resource not in names)
+def _format_outages(i18n: Localizer, timeline: TimeLine) -> Iterator[Child]:
+    """Yield a line for each service. Those that are not known to run again come first."""
+    unfinished: dict[tuple[str, bool], DownPeriod] = {}
+    for period in sorted(timeline.down_periods, key=lambda period: period.began_at):
+        if period.ended_at is None or period.is_end_unknown:
+            unfinished.setdefault((period.service or period.resource, period.is_promoted), period)
+    for (service, _), period in unfinished.items():
+        yield _format_unfinished(i18n, msgspec.structs.replace(period, resource=service))
+    yield from map(i18n.text, timeline.service_downtimes)
 
 
 def _format_unfinished(i18n: Localizer, period: DownPeriod) -> str:
@@ -144,13 +152,6 @@ def _fold_repeats(events: Sequence[Mark], *, has_omissions: bool) -> list[Mark]:
         )
         kept_events[indexes[-1]] = msgspec.structs.replace(last, text=message_text(message, last.text.level))
     return list(kept_events.values())
-
-
-def _format_downtime(i18n: Localizer, downtime: Downtime) -> str:
-    resource, least, most = downtime.resource, downtime.min_s, downtime.max_s
-    if least == most:
-        return i18n("pages.downtime", resource=resource, most=most)
-    return i18n("pages.downtime-range", resource=resource, least=least, most=most)
 
 
 def _log_offers(view: PageView, timeline: TimeLine) -> Iterator[Element]:

@@ -49,6 +49,7 @@ def _build_period(incident: Incident, series: Sequence[Interruption]) -> DownPer
         until = incident.last_activity_at
     return DownPeriod(
         resource=first.resource,
+        service=first.service or first.resource,
         began_at=first.detected_at // SECOND,
         ended_at=None if until is None else until // SECOND,
         count=count,

@@ -15,6 +15,9 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import HealthStatement
 from quorate.diagnosis.doctor.recorded_outages import format_cause, has_same_reason
 from quorate.diagnosis.doctor.waits import lost_node_step
+from quorate.model.ids import SECOND
+from quorate.model.incident_text.downtimes import describe_uncertainty, list_service_outages
+from quorate.model.incident_text.losses import advise_inquiry, describe_consequences, describe_loss, list_joint_losses
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, is_failure, primitive_name
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words, message_or_fallback
@@ -39,20 +42,36 @@ def describe_cause(incident: Incident) -> Text:
 
 
 def describe_later_failure(incident: Incident) -> Text | None:
-    """Return the latest failure, unless it only repeats the first one."""
+    """Return the latest failure, unless it only repeats the first one, and what the sides of a split have added."""
+    message = _join(_describe_later_failure(incident), describe_consequences(incident))
+    return _build_text(message) if message else None
+
+
+def _describe_later_failure(incident: Incident) -> LocalizedText:
     failures = incident.independent_failures
-    if len(failures) < 2:
-        return None
+    if len(failures) < 2 or failures[-1] in list_joint_losses(failures[0], incident):
+        return ""
     first, last = failures[0], failures[-1]
     is_same_subject = (first.kind, primitive_name(first.resource) or first.node, first.operation) == (
         last.kind,
         primitive_name(last.resource) or last.node,
         last.operation,
     )
-    if is_same_subject and has_same_reason(first, _reason_of(last)):
-        return None
-    message = _describe_fact(incident, last)
-    return _build_text(message) if message else None
+    return "" if is_same_subject and has_same_reason(first, _reason_of(last)) else _describe_fact(incident, last)
+
+
+def describe_downtimes(incident: Incident) -> Iterator[Text]:
+    """Yield the downtime of each service that runs again, and what it leaves open, with the figures of `explain`."""
+    outages = list_service_outages(incident, None)
+    for outage in (outage for outage in outages if not outage.is_open):
+        name = say("pages.as-promoted", resource=outage.name) if outage.is_promoted else outage.name
+        least, most = round(outage.least_ns / SECOND, 1), round(outage.most_ns / SECOND, 1)
+        if outage.is_range:
+            yield _build_text(say("pages.downtime-range", resource=name, least=least, most=most))
+        else:
+            yield _build_text(say("pages.downtime", resource=name, most=most))
+    if note := describe_uncertainty(incident, outages):
+        yield _build_text(_begin_sentence(note))
 
 
 def find_next_step(snapshot: ClusterSnapshot, incident: Incident) -> Text:
@@ -85,15 +104,13 @@ def _describe_fact(incident: Incident, fact: Fact) -> LocalizedText:
     reason = _reason_of(fact)
     if fact.kind is FactKind.FENCING_FAILED:
         return say("cluster.mark-fencing-failed", node=fact.node, reason=reason or say("reasons.no-reason"))
-    if fact.kind is not FactKind.NODE_LOST or fact.is_alive:
-        return format_cause(replace(incident, facts=(fact,), change=None))
-    if fact.has_rebooted:
-        return say("pages.cause-rebooted", node=fact.node)
-    if fact.actor:
-        return say("pages.cause-path", node=fact.node, other=fact.actor)
-    if reason:
-        return _join(say("cluster.mark-lost", node=fact.node), reason)
-    return say("pages.cause-silent", node=fact.node)
+    if fact.kind is FactKind.NODE_LOST and not fact.is_alive:
+        return describe_loss(fact, incident)
+    return format_cause(replace(incident, facts=(fact,), change=None))
+
+
+def _begin_sentence(message: LocalizedText) -> Sentence:
+    return say("losses.begun", text=message)
 
 
 def _list_open_steps(snapshot: ClusterSnapshot, incident: Incident) -> Iterator[LocalizedText]:
@@ -135,8 +152,8 @@ def _describe_inquiry(incident: Incident) -> LocalizedText:
             return say("pages.step-data", resource=primitive_name(resource))
         case Fact(kind=FactKind.ACTION_FAILED, resource=resource, node=node):
             return say("pages.step-log", resource=primitive_name(resource), node=node)
-        case Fact(kind=FactKind.NODE_LOST, node=node, actor=actor):
-            return say("pages.step-network") if actor else say("pages.step-node", node=node)
+        case Fact(kind=FactKind.NODE_LOST) as loss:
+            return _begin_sentence(advise_inquiry(loss, incident))
     if incident.cause_fact.kind is FactKind.NODE_LOST:
         return say("pages.step-daemons", node=incident.cause_fact.node)
     return say("pages.step-network") if incident.cause is IncidentCause.QUORUM_LOST else ""

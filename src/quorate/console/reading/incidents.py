@@ -22,17 +22,18 @@ import msgspec
 from quorate.model import incidents as recorded
 from quorate.model.cib.failures import failed_resource, is_fencing_requested
 from quorate.model.ids import SECOND
+from quorate.model.incident_text.losses import describe_briefly, list_faulty_sides
 from quorate.model.incidents import Fact, FactKind, IncidentCause, primitive_name
 from quorate.model.messages.protocol import PendingDecision, StatusReply
-from quorate.model.sentences import LocalizedText, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.state.fencings import STILL_RUNNING_REASON
 from quorate.model.words import message_or_fallback
 
 from ..values import Bar, Choice, Downtime, Incident, Level, Mark, MarkKind, Question, Resource, Text, TimeLine
 from .down_periods import list_down_periods
-from .incident_summary import describe_cause, describe_later_failure, find_next_step
+from .incident_summary import describe_cause, describe_downtimes, describe_later_failure, find_next_step
 from .snapshot import ClusterSnapshot
-from .texts import cluster_text, mask_message, mask_secrets
+from .texts import cluster_text, mask_message, mask_secrets, message_text
 
 BOOT_ID_PREFIX_LENGTH = 8
 _FENCING_KINDS = (FactKind.FENCING_REQUESTED, FactKind.FENCING_FAILED, FactKind.FENCED, FactKind.CONFIRMED_OFF)
@@ -91,7 +92,7 @@ def _console_incidents(source: recorded.Incident) -> Iterator[Incident]:
     boots = _node_boots(source)
     for node, boot_id in boots:
         facts = [fact for fact in source.facts if fact.node == node and fact.boot_id in ("", boot_id)]
-        yield _build_incident(source, _incident_id(node, boot_id), _text_of_node(node, facts), (node,))
+        yield _build_incident(source, _incident_id(node, boot_id), _text_of_node(node, facts, source), (node,))
     failures = [
         fact
         for fact in source.facts
@@ -120,11 +121,11 @@ def _build_incident(source: recorded.Incident, incident_id: str, text: Text, nod
     )
 
 
-def _text_of_node(node: str, facts: Sequence[Fact]) -> Text:
+def _text_of_node(node: str, facts: Sequence[Fact], source: recorded.Incident) -> Text:
     """Return the title for a node that was lost or was to be fenced. `facts` are those about this node."""
     fencings = [fact for fact in facts if fact.kind in _FENCING_KINDS]
     if not fencings:
-        return _text_of_loss(node, facts)
+        return _text_of_loss(node, facts, source)
     success = next((fact for fact in fencings if fact.kind in (FactKind.FENCED, FactKind.CONFIRMED_OFF)), None)
     attempts = fencings if success is None else fencings[: fencings.index(success)]
     # Only the last request counts: an earlier one has failed.
@@ -134,7 +135,7 @@ def _text_of_node(node: str, facts: Sequence[Fact]) -> Text:
         summary = say("cluster.lost-unfenced" if was_lost else "cluster.not-fenced", node=node)
         return cluster_text("error", "incident-fencing-failed", node=node, what=summary)
     if success is None:
-        return cluster_text("error", "incident-fencing" if was_lost else "incident-being-fenced", node=node)
+        return _text_of_open_fencing(node, facts, source, was_lost=was_lost)
     if success.kind is FactKind.CONFIRMED_OFF:
         return cluster_text("warning", "mark-confirmed", node=node)
     if success.reason_text == STILL_RUNNING_REASON:
@@ -146,13 +147,27 @@ def _text_of_node(node: str, facts: Sequence[Fact]) -> Text:
     return cluster_text("warning", "incident-fenced", node=node)
 
 
-def _text_of_loss(node: str, facts: Sequence[Fact]) -> Text:
+def _text_of_open_fencing(node: str, facts: Sequence[Fact], source: recorded.Incident, *, was_lost: bool) -> Text:
+    """Return the title for a fencing without a result. There is none if the node came back before the device answered."""
+    returns = [fact for fact in facts if fact.kind is FactKind.NODE_REJOINED]
+    if source.is_ongoing and source.has_work_in_flight and not returns:
+        return cluster_text("error", "incident-fencing" if was_lost else "incident-being-fenced", node=node)
+    if was_lost:
+        return _text_of_loss(node, facts, source)
+    code = "losses.fencing-overtaken" if any(fact.has_rebooted for fact in returns) else "losses.fencing-dropped"
+    return message_text(say(code, node=node), "notice")
+
+
+def _text_of_loss(node: str, facts: Sequence[Fact], source: recorded.Incident) -> Text:
     """Return the title for a node that was lost and not fenced."""
     is_presumed_off = any(fact.kind is FactKind.WAIT_EXPIRED and not fact.is_alive for fact in facts)
     for fact in reversed(facts):
         if fact.kind is FactKind.FAILOVER_DECISION:
             code = "incident-now" if _allows_failover(fact) else "incident-no"
             return cluster_text("warning" if is_presumed_off else "error", code, node=node, by=fact.actor)
+    loss = next((fact for fact in facts if fact.kind is FactKind.NODE_LOST), None)
+    if loss is not None and (loss.sides[1:] or list_faulty_sides(loss, source)):
+        return message_text(describe_briefly(loss, source), "error" if source.is_ongoing else "warning")
     if is_presumed_off:
         return cluster_text("warning", "incident-unfenced", node=node)
     return cluster_text("error", "incident-lost", node=node)
@@ -172,10 +187,15 @@ def _text_of_services(source: recorded.Incident, failures: Sequence[Fact]) -> Te
         fact = min(failures, key=lambda failure: failure.is_device)
         return cluster_text(level, "incident-failure", resource=primitive_name(fact.resource), node=fact.node)
     if source.cause is IncidentCause.CLUSTER_RESTARTED:
-        return cluster_text(level, "mark-restarted")
+        return _text_of_restart(source.cause_fact, level)
     if names := tuple(dict.fromkeys(outage.service or outage.resource for outage in source.interruptions)):
         return cluster_text(level, "incident-interrupted", names=names)
     return next((mark.text for mark in _timeline_marks(source.cause_fact)), cluster_text(level, "incident-moved"))
+
+
+def _text_of_restart(restart: Fact, level: Level) -> Text:
+    reason = _reason(restart)
+    return message_text(reason, level) if isinstance(reason, Sentence) else cluster_text(level, "mark-restarted")
 
 
 def with_descendants(resources: Iterable[Resource]) -> Iterator[Resource]:
@@ -266,6 +286,8 @@ def timeline(snapshot: ClusterSnapshot, record: IncidentRecord) -> TimeLine:
         next_step=find_next_step(snapshot, source),
         down_periods=tuple(list_down_periods(source)),
         has_omissions=source.omitted_facts > 0,
+        service_downtimes=tuple(describe_downtimes(source)),
+        duration_s=None if source.ended_at is None else round((source.ended_at - source.started_at) / SECOND, 1),
     )
 
 
@@ -290,7 +312,7 @@ def _timeline_marks(fact: Fact) -> Iterator[Mark]:
         case FactKind.QUORUM_LOST:
             yield _mark(fact, "failure", cluster_text("error", "mark-no-quorum", nodes=fact.nodes))
         case FactKind.CLUSTER_RESTARTED:
-            yield _mark(fact, "failure", cluster_text("error", "mark-restarted"))
+            yield _mark(fact, "failure", _text_of_restart(fact, "error"))
         case FactKind.FENCED if fact.reason_text == STILL_RUNNING_REASON:
             yield _mark(fact, "fencing", cluster_text("error", "mark-refuted", node=node, device=fact.actor))
         case FactKind.NODE_LOST:

@@ -84,6 +84,8 @@ def _without_texts(fact: Fact, visible_reason: LocalizedText) -> Fact:
     bare = replace(fact, reason_text="", reason_message="", agent_output="", actor="", key="", onset=None, signal=None)
     if fact.kind is FactKind.NODE_LOST:
         return replace(bare, actor=fact.actor)
+    if fact.kind is FactKind.CLUSTER_RESTARTED:  # Its reason names only its nodes.
+        return replace(bare, reason_message=fact.reason_message)
     if fact.kind is FactKind.ACTION_FAILED and visible_reason:
         return clean_fact(replace(bare, reason_text=in_words(visible_reason), reason_message=visible_reason))
     if fact.kind is FactKind.ACTION_FAILED:

@@ -115,7 +115,7 @@ class OwnCarrier:
             if dead_nics := tuple(nic.name for nic in nics if nic.has_carrier is False) or self.unplugged_nics:
                 return dead_nics
         cannot_send = all(now < self._faulty_until.get(link, 0) for link in self.network_links)
-        return self.network_links if cannot_send and not self._nics else ()
+        return self.network_links if cannot_send else ()
 
     def _client_nics(self) -> tuple[Evidence, Sequence[ev.Nic]]:
         """Return the client NICs, which may be none. An interface without a cable, such as a tunnel, is never one."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.model.incident_text.losses import describe_briefly
+from quorate.model.incident_text.steps import format_reason
 from quorate.model.incidents import Fact, FactKind, Incident
 from quorate.model.words import in_words
 
@@ -35,6 +36,8 @@ def _format_fact(fact: Fact, incident: Incident) -> str:
         return f"{fact.actor} changed the configuration ({'; '.join(fact.changes) or fact.reason_text})"
     if fact.kind is FactKind.NODE_LOST:
         return f"quorate exited on {fact.node}" if fact.is_alive else in_words(describe_briefly(fact, incident))
+    if fact.kind is FactKind.CLUSTER_RESTARTED and fact.reason:
+        return format_reason(fact)
     return _CAUSES.get(fact.kind, "the cluster ran {fact.operation} of {fact.resource} on {fact.node}").format(
         fact=fact
     )

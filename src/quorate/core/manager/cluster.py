@@ -66,6 +66,8 @@ class ClusterView(Protocol):
     @property
     def feeder_report(self) -> FeederReport | None: ...
     @property
+    def dead_ports(self) -> tuple[str, ...]: ...
+    @property
     def optional_parts(self) -> OptionalParts: ...
     def configuration_cache_key(self) -> tuple[int, int, ClusterOptions]: ...
 
@@ -122,6 +124,7 @@ class ClusterKnowledge:
         self.unreleased_since_index = 0  # the log index at which `unreleased_nodes` became non-empty
         # The last report of the feeder, the process that enforces the promise and feeds the watchdog.
         self.feeder_report: FeederReport | None = None
+        self.dead_ports: tuple[str, ...] = ()  # This node's heartbeat ports, while it is cut off (see `cut_off`).
         self.optional_parts = OptionalParts()
         self._electorate = configuration.electorate
 

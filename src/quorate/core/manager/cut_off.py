@@ -10,7 +10,6 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.core.quorum.conditions import Presence
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import problem_and_remedy
@@ -19,25 +18,19 @@ from .cluster import ClusterView
 from .cluster_wait import ClusterWait
 
 
-def list_dead_ports(cluster: ClusterView, carrier: CarrierView, now: int) -> tuple[str, ...]:
-    """Return this node's heartbeat ports if it is cut off, or else nothing."""
-    view = cluster.situation.view
-    return carrier.list_dead_ports(now) if view is not None and len(view.nodes) == 1 else ()
-
-
-def format_cut_off_banners(cluster: ClusterView, ports: tuple[str, ...]) -> Iterator[Sentence]:
+def format_cut_off_banners(cluster: ClusterView) -> Iterator[Sentence]:
     """Yield the warning, unless all other nodes are known to be off."""
     others = (name for name, _, _ in cluster.configuration.nodes if name != cluster.node)
     nodes = tuple(name for name in others if cluster.state.presence(name) is not Presence.DOWN)
-    if ports and nodes:
-        yield say("losses.cut-off-banner", ports=ports, nodes=nodes)
+    if cluster.dead_ports and nodes:
+        yield say("losses.cut-off-banner", ports=cluster.dead_ports, nodes=nodes)
 
 
 def with_own_repair(wait: ClusterWait, ports: tuple[str, ...]) -> ClusterWait:
-    """Return a wait with the repair of these ports as its remedy. The message keeps its fields."""
+    """Return a wait with the repair of these ports, if there are any, as its remedy. The message keeps its fields."""
     message = wait.localized_message
-    problem, remedy = problem_and_remedy(message)
-    if not (remedy or wait.command):
+    problem, remedy = problem_and_remedy(message) if ports else (message, "")
+    if not ports or not (remedy or wait.command) or wait.code == "scheduler":
         return wait
     wrapper = say("losses.cut-off-wait", problem=problem, look=message.fields.get("look", ""), ports=ports)
     fields = {**message.fields, **wrapper.fields}

@@ -190,7 +190,7 @@ class IncidentKeeper(ManagerPart):
                 case fx.RunAlert():
                     effect = self._annotate_alert(effect, at)
                 case fx.StopNode(mode="left"):
-                    stored = replace(self._export(at), running=())  # What stops from now on has not failed.
+                    stored = restarts.note_departure(self._export(at), self._cluster.state, self._cluster.node)
                     annotated.append(fx.SaveIncidents(incidents=encode_record(stored)))
             annotated.append(effect)
         return annotated
@@ -226,9 +226,13 @@ class IncidentKeeper(ManagerPart):
         stored = loaded or StoredRecord()
         alive_at = min(at, max(stored.at, event.last_alive_at) or at)
         self._reader.lose_sight(alive_at - self._reader.offset_ns)
+        if stored.has_left and stored.boot_id == event.boot_id:  # The probes tell what still runs.
+            stored = replace(stored, running=())
         if stored.boot_id != event.boot_id or not stored.running:
-            boot = FormerBoot(epoch=stored.epoch, alive_at=alive_at, restarted_at=at, running=stored.running)
-            stored = replace(stored, running=(), former_boot=stored.former_boot or boot)
+            boot = FormerBoot(
+                epoch=stored.epoch, alive_at=alive_at, restarted_at=at, running=stored.running, has_left=stored.has_left
+            )
+            stored = replace(stored, running=(), has_left=False, former_boot=stored.former_boot or boot)
         self._epoch, self._is_new = stored.epoch, loaded is None
         self._former_boot_id = "" if stored.boot_id == event.boot_id else stored.boot_id
         self._resume(replace(hindsight.note_reset(stored) if self._former_boot_id else stored, at=at))

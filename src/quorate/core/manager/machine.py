@@ -166,9 +166,7 @@ class Manager:
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration, self.silences)
         self.votequorum_wait = VotequorumWait(cluster)
         # what the cluster is waiting for, for the status
-        self.waiting_for = WaitReporter(
-            cluster, self.arbitration_inputs, self.controller, signs, self.votequorum_wait, self.fencer.carrier
-        )
+        self.waiting_for = WaitReporter(cluster, self.arbitration_inputs, self.controller, signs, self.votequorum_wait)
         self.degraded_nodes = DegradedNodeReporter(cluster)
         self.first_cib_merge = FirstCibMerge()
         self.fork_adoption = ForkAdoption(cluster)
@@ -302,6 +300,9 @@ class Manager:
             now, has_lost_node=bool(self.arbitration_inputs.arbitration.partition.facts.lost_nodes)
         ):
             self._apply_effective_token()
+        view = self._cluster.situation.view
+        is_alone = view is not None and len(view.nodes) == 1
+        self._cluster.dead_ports = self.fencer.carrier.list_dead_ports(now) if is_alone else ()
         discovery_count = self.executor.discovery_count
         self._on_driver_event(event, now)
         if self._is_routine(event, discovery_count):

@@ -48,6 +48,8 @@ def with_quorum_remedy(cluster: ClusterView, problem: LocalizedText) -> Localize
     """Add to a refusal how the partition regains the right to write, if it lacks that because nodes are absent."""
     situation, state = cluster.situation, cluster.state
     reason = dict(situation.rights.denial_reasons).get("write")
+    if reason and cluster.dead_ports:
+        return say("losses.cut-off-refusal", problem=problem, ports=cluster.dead_ports)
     if reason == "votes":
         nodes = situation.absent
         return say("provisional.regain-votes", problem=problem, nodes=nodes, node=nodes[0]) if nodes else problem

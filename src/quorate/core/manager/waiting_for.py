@@ -22,7 +22,6 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.core.controller import scheduler_runs
 from quorate.core.controller.interface import ControllerView
 from quorate.core.effects import ManagerOutput
@@ -46,7 +45,7 @@ from quorate.model.words import in_words
 from .arbitration_inputs import ArbitrationInputsView
 from .cluster import ClusterView
 from .cluster_wait import ClusterWait, format_with_commas, format_with_spaces
-from .cut_off import list_dead_ports, with_own_repair
+from .cut_off import with_own_repair
 from .fencing_hints import fencing_hint, safe_command_of
 from .fencing_waits import (
     CONFIRM_COMMAND,
@@ -116,10 +115,8 @@ class WaitReporter(ManagerPart):
         controller: ControllerView,
         signs_of_life: SignsOfLife,
         votequorum_wait: VotequorumWaitView,
-        carrier: CarrierView,
     ) -> None:
         self._cluster = cluster
-        self._carrier = carrier
         self._arbitration_inputs = arbitration_inputs
         self._arbitration = arbitration_inputs.arbitration
         self._controller = controller
@@ -131,12 +128,10 @@ class WaitReporter(ManagerPart):
 
     def current_waits(self, now: int) -> tuple[ClusterWait, ...]:
         """Return everything that the cluster is waiting for now, for the status."""
-        return tuple(self._mind_own_ports(self._add_holds(wait, now), now) for wait in self._find_waits(now))
+        return tuple(self._complete(wait, now) for wait in self._find_waits(now))
 
-    def _mind_own_ports(self, wait: ClusterWait, now: int) -> ClusterWait:
-        """Return a wait as it is to be shown. Every wait passes here, so a node that is cut off offers no confirmation."""
-        ports = list_dead_ports(self._cluster, self._carrier, now)
-        return with_own_repair(wait, ports) if ports and wait.code != "scheduler" else wait
+    def _complete(self, wait: ClusterWait, now: int) -> ClusterWait:
+        return with_own_repair(self._add_holds(wait, now), self._cluster.dead_ports)
 
     def _find_waits(self, now: int) -> tuple[ClusterWait, ...]:
         """Return the waits that are timed for the system log and for alerts.
@@ -195,7 +190,7 @@ class WaitReporter(ManagerPart):
 
         These waits are only for the status, because no `SituationChanged` marks their beginning or their end.
         """
-        return (self._mind_own_ports(wait, now) for wait in self._find_remote_waits(now))
+        return (with_own_repair(wait, self._cluster.dead_ports) for wait in self._find_remote_waits(now))
 
     def _find_remote_waits(self, now: int) -> Iterator[ClusterWait]:
         state, situation, options = self._cluster.state, self._cluster.situation, self._cluster.options
@@ -235,9 +230,7 @@ class WaitReporter(ManagerPart):
         """Return the current waits that have already been reported."""
         return (
             tuple(
-                self._mind_own_ports(self._add_holds(wait, now), now)
-                for wait in self._find_waits(now)
-                if _wait_key(wait) in self._reported_waits
+                self._complete(wait, now) for wait in self._find_waits(now) if _wait_key(wait) in self._reported_waits
             )
             if self._reported_waits
             else ()
@@ -269,7 +262,7 @@ class WaitReporter(ManagerPart):
             key = _wait_key(wait)
             if key not in self._reported_waits and now >= self._began_at.get(key, now) + REPORT_AFTER_NS:
                 self._reported_waits[key] = wait
-                shown = self._mind_own_ports(wait, now)
+                shown = with_own_repair(wait, self._cluster.dead_ports)
                 fields = {"what": wait.code, "text": in_words(shown.localized_message), "command": shown.command}
                 # A wait for a single node gets a separate code, because the loss of that node has already raised an
                 # alert.

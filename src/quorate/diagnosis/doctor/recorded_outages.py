@@ -8,7 +8,7 @@ import msgspec
 
 from quorate.core.scheduler.cluster import Operation
 from quorate.model.ids import SECOND
-from quorate.model.incident_text.losses import describe_briefly
+from quorate.model.incident_text.losses import describe_briefly, has_ended_services
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
 from quorate.model.incidents.incident_reasons import list_clause_keys, list_started_resources
 from quorate.model.sentences import LocalizedText, Sentence, say
@@ -95,7 +95,9 @@ def _format_fact(fact: Fact, incident: Incident) -> Sentence | None:
         case FactKind.QUORUM_LOST:
             return say("outage.quorum-lost", nodes=fact.nodes)
         case FactKind.CLUSTER_RESTARTED:
-            return say("outage.restarted")
+            return fact.reason if isinstance(fact.reason, Sentence) else say("outage.restarted")
+        case FactKind.NODE_REJOINED if has_ended_services(fact, incident):
+            return say("losses.left-running", node=node)
         case FactKind.SHUTDOWN_REQUESTED:
             return say("outage.shutdown", node=node)
         case FactKind.ATTRIBUTE:

@@ -100,6 +100,11 @@ def describe_blind_side(incident: Incident) -> LocalizedText:
     return ""
 
 
+def has_ended_services(back: Fact, incident: Incident) -> bool:
+    """Return whether the return of a node has shown that the services that it left running are gone."""
+    return back.has_rebooted and any(gap.since < gap.detected_at == back.at for gap in incident.interruptions)
+
+
 def _tells_of_sides(loss: Fact, incident: Incident) -> bool:
     return len(loss.sides) > 1 or bool(list_faulty_sides(loss, incident))
 

@@ -119,6 +119,8 @@ def format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
             return format_change(fact)
         case FactKind.QUORUM_LOST:
             return f"the partition of {', '.join(fact.nodes) or fact.node} LOST QUORUM, and may not keep its services"
+        case FactKind.CLUSTER_RESTARTED if fact.reason:
+            return format_reason(fact)
         case FactKind.CLUSTER_RESTARTED:
             return f"{', '.join(fact.nodes)} BOOTED WITHOUT A CLEAN SHUTDOWN, and reached no node that had kept running"
         case FactKind.ATTRIBUTE if is_cause:

@@ -18,7 +18,7 @@ from quorate.model.state.fencings import STILL_RUNNING_REASON
 from quorate.model.words import in_words
 
 from .downtimes import OUTAGE_TOLERANCE_NS, ServiceOutage, describe_uncertainty, list_service_outages
-from .losses import describe_consequences, describe_loss, list_joint_losses
+from .losses import describe_consequences, describe_loss, has_ended_services, list_joint_losses
 from .steps import (
     format_event,
     format_pending_actions,
@@ -148,16 +148,11 @@ def _format_failure(fact: Fact, incident: Incident, earlier_reason: str = "") ->
     during = format_pending_actions(fact, incident.facts)
     if fact.kind is FactKind.NODE_LOST and (fact.has_rebooted or not fact.is_alive):
         return in_words(describe_loss(fact, incident, during))
-    if fact.kind is FactKind.NODE_REJOINED and fact.has_rebooted and has_ended_services(fact, incident):
+    if fact.kind is FactKind.NODE_REJOINED and has_ended_services(fact, incident):
         return in_words(say("losses.left-running", node=fact.node))
     if fact.kind is FactKind.FENCING_REQUESTED:
         return f"the fencing of {fact.node} was requested: {format_reason(fact)}"
     return format_step(fact, is_fence_target=False, is_cause=True) + during
-
-
-def has_ended_services(back: Fact, incident: Incident) -> bool:
-    """Return whether the return of a node has shown that the services that it left running are gone."""
-    return any(gap.since < gap.detected_at == back.at for gap in incident.interruptions)
 
 
 def _format_output(fact: Fact) -> Iterator[str]:

@@ -25,6 +25,7 @@ class FormerBoot(msgspec.Struct, frozen=True, kw_only=True):
     alive_at: int = 0
     restarted_at: int = 0
     running: tuple[Placement, ...] = ()
+    has_left: bool = False  # As in `StoredRecord`.
 
 
 class StoredRecord(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,6 +36,8 @@ class StoredRecord(msgspec.Struct, frozen=True, kw_only=True):
     boot_id: str = ""
     epoch: int = 0  # The epoch of the last view.
     running: tuple[Placement, ...] = ()
+    # The node has left the cluster cleanly. `running` is then what nodes have left running, as in maintenance.
+    has_left: bool = False
     triggers: tuple[Fact, ...] = ()  # Recent facts that may yet turn out to be the cause of an incident.
     former_boot: FormerBoot | None = None  # It is set until the node knows whether the cluster ran without it.
 

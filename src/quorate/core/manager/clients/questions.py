@@ -8,7 +8,7 @@ There are two kinds of question:
   enough to log a warning.
 
 An answer is not offered if it would be refused because the node is alive, or if it would change nothing because this
-partition has too few votes.
+partition has too few votes. Nor is one that takes a node for off, while this node is the one that is cut off.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def open_questions(
                 lost_node,
                 0 if ends_at >= NEVER else wall_times.wall_time_of(ends_at, now, cluster.wall_time),
             )
-            if signs.best_sign(lost_node.name) is not None:  # a "now" would be refused, because the node is alive
+            if cluster.dead_ports or signs.best_sign(lost_node.name) is not None:
                 question = msgspec.structs.replace(
                     question, choices=tuple(choice for choice in question.choices if choice != "now")
                 )

@@ -50,7 +50,7 @@ from quorate.model.words import in_words
 
 from ..cluster import ClusterView
 from ..cluster_wait import ClusterWait
-from ..cut_off import format_cut_off_banners, list_dead_ports
+from ..cut_off import format_cut_off_banners
 from ..degraded_nodes import format_degraded_banners
 from ..identity import format_identity_banners
 from ..incidents import IncidentsView
@@ -125,9 +125,8 @@ class StatusReplyBuilder:
         needs_protection = not fencing_needs(cluster.state.cib).are_all_exempt
         quorum_warning = quorum_at_risk_banner(cluster, self._arbitration, now) if needs_protection else None
         # The banners about services that are down come first.
-        dead_ports = list_dead_ports(cluster, self._carrier, now)
         banners = (
-            *format_cut_off_banners(cluster, dead_ports),
+            *format_cut_off_banners(cluster),
             *(wait.localized_message for wait in waits),
             *self._waiting_for.format_expected_nodes(now),
             *self._signs.format_fenced_nodes(),
@@ -182,7 +181,7 @@ class StatusReplyBuilder:
             renewal_gap_ms=cluster.feeder_report.longest_gap_ms if cluster.feeder_report is not None else 0,
             fence_race=self._fence_race() if with_race else None,
             unplugged_nics=self._carrier.unplugged_nics,
-            dead_ports=dead_ports,
+            dead_ports=cluster.dead_ports,
             failover_verdict=self._failover_verdict(),
         )
 

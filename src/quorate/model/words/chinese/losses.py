@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "cut-off-banner": "本节点已断网：{ports:listed} 没有载波或没有地址，因此无法得知 {nodes:listed} 的情况。请到那里查询",
+    "cut-off-banner": (
+        "本节点已断网：无法通过 {ports:listed} 发送（没有载波、没有地址，或被本机防火墙拦截），"
+        "因此无法得知 {nodes:listed} 的情况。请到那里查询"
+    ),
     "cut-off-wait": (
-        "{problem}。\n{look}本节点已断网，其他节点可能仍在运行：请在本节点检查 {ports:listed} 的 `ip address`、网线和交换机端口。"
+        "{problem}。\n{look}本节点已断网，其他节点可能仍在运行：请在本节点检查 {ports:listed} 的网线、交换机端口、地址和防火墙。"
         "如果那是直连网线，也可能是另一端的节点已关机（docs/troubleshoot/incidents.md）"
     ),
     "cut-off-refusal": "{problem}。本节点已断网：请修复本节点的 {ports:listed}，或改用其他节点",
+    "begun": "{text}",
     "two": "{first}。{second}",
     "rebooted": "{node} 未正常关机就重启了{during}，并且在其他节点发现之前就已恢复",
     "silent": "{node} 在所有心跳链路上都不再应答{during}",
@@ -24,7 +28,7 @@ SENTENCES: Mapping[str, str] = {
     "left-out": "{node} 被排除在成员之外，但 {other} 仍能收到它的心跳{during}",
     "path-broke": "{nodes:row} 与 {node} 之间的心跳路径中断",
     "cut-off": "{node} 断网",
-    "ports-dead": "{node} 断网：它自己的心跳网口 {ports:listed} 没有载波或没有地址",
+    "ports-dead": "{node} 断网：它无法通过 {ports:listed} 发送（没有载波、没有地址，或被本机防火墙拦截）",
     "paused": "{node} 停顿了 {seconds} 秒，被暂停或过载的机器会如此",
     "may-run": "它与 {nodes:listed} 失去联系，对方可能仍在运行",
     "direct-cable": "另一端的节点关机时，直连网线也会失去载波",
@@ -35,7 +39,10 @@ SENTENCES: Mapping[str, str] = {
     "reset": "{node} 失去了多数，因此被它的看门狗复位",
     "also-started": "在此期间，{nodes:listed} 也启动了 {names:several}",
     "left-running": "{node} 在集群不管理其服务期间（例如维护期间）重启，服务因此终止",
-    "step-ports": "请检查 {node} 上 {ports:listed} 的网线、交换机端口和地址",
+    "all-left-running": "{nodes:listed} 在集群不管理服务期间（例如维护期间）重启，服务因此终止",
+    "fencing-overtaken": "{node} 本应被隔离，现已重启",
+    "fencing-dropped": "{node} 本应被隔离，但隔离没有结果就结束了",
+    "step-ports": "请检查 {node} 上 {ports:listed} 的网线、交换机端口、地址和防火墙",
     "step-paused": "请查明 {node} 停顿的原因（查看其宿主机的日志、负载和内核日志）",
     "step-network": "请检查节点之间的网络和防火墙（`quorate links`）",
     "step-path": "请检查 {node} 与 {nodes:row} 之间的网络和防火墙（`quorate links`）",

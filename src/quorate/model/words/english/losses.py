@@ -10,16 +10,17 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     # The status of a node whose own heartbeat ports are down.
     "cut-off-banner": (
-        "THIS NODE IS CUT OFF: {ports:listed} {ports:has|have} no carrier or no address, so it cannot tell what "
-        "{nodes:listed} {nodes:is|are} doing. Ask there"
+        "THIS NODE IS CUT OFF: it cannot send on {ports:listed} (no carrier, no address, or a firewall of its own), so "
+        "it cannot tell what {nodes:listed} {nodes:is|are} doing. Ask there"
     ),
     "cut-off-wait": (
-        "{problem}. \n{look}The other nodes may be running, because this node is cut off: check `ip address`, the cable "
-        "and the switch port of {ports:listed} here. If that is a direct cable, the node at its other end may be off "
+        "{problem}. \n{look}The other nodes may be running, because this node is cut off: check the cable, the switch "
+        "port, the address and the firewall of {ports:listed} here. If that is a direct cable, the node at its other end may be off "
         "instead (docs/troubleshoot/incidents.md)"
     ),
     "cut-off-refusal": "{problem}. This node is cut off: repair {ports:listed} here, or use another node",
     # Causes.
+    "begun": "{text:begun}",
     "two": "{first}. {second}",
     "rebooted": "{node} rebooted without a shutdown{during}, and was back before the other nodes missed it",
     "silent": "{node} stopped answering on all heartbeat links{during}",
@@ -33,7 +34,7 @@ SENTENCES: Mapping[str, str] = {
     "left-out": "{node} was left out of the membership, although {other} still heard it{during}",
     "path-broke": "the heartbeat path between {nodes:row} and {node} broke",
     "cut-off": "{node} was cut off",
-    "ports-dead": "{node} was cut off: its own heartbeat {ports:port|ports} {ports:listed} had no carrier or no address",
+    "ports-dead": "{node} was cut off: it could not send on {ports:listed} (no carrier, no address, or a firewall of its own)",
     "paused": "{node} stood still for {seconds} s, as a paused or overloaded machine does",
     "may-run": "It lost contact with {nodes:listed}, which may be running",
     "direct-cable": "A direct cable also loses its carrier when the node at its other end is off",
@@ -50,14 +51,21 @@ SENTENCES: Mapping[str, str] = {
         "{node} was rebooted while the cluster left its services alone, as it does in maintenance, and the reboot "
         "ended them"
     ),
+    "all-left-running": (
+        "{nodes:listed} {nodes:was|were} rebooted while the cluster left the services alone, as it does in maintenance, "
+        "and the reboot ended them"
+    ),
+    # Titles for a fencing that has no result.
+    "fencing-overtaken": "{node} was to be fenced, and has rebooted",
+    "fencing-dropped": "{node} was to be fenced, and the fencing ended without a result",
     # Next steps.
-    "step-ports": "check the cable, the switch port and the addresses of {ports:listed} on {node}",
+    "step-ports": "check the cable, the switch port, the address and the firewall of {ports:listed} on {node}",
     "step-paused": "find out why {node} stood still (the log of its hypervisor, its load and its kernel log)",
     "step-network": "check the network and the firewalls between the nodes (`quorate links`)",
     "step-path": "check the network and the firewalls between {node} and {nodes:row} (`quorate links`)",
     "step-node": "check the power, the network and the kernel log on {node} (after a reboot: `journalctl -b -1 -e`)",
     # Notes on the downtime.
     "counted-from-silence": "counted from when {node} fell silent; at least {seconds} s if clients could still reach it",
-    "served-on": "{node} kept running: the shorter time applies if clients could reach it",
+    "served-on": "the shorter time applies if clients could reach {node}, which kept running",
     "no-sight": "it is not known whether clients could reach {nodes:listed}",
 }
