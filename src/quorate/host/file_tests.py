@@ -6,13 +6,8 @@ HAProxy, nginx, Apache and PHP-FPM are made from the unit's own command, and run
 
 from __future__ import annotations
 
-import glob
-import os
-import pwd
-import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
-from itertools import pairwise
+from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
@@ -27,42 +22,15 @@ from quorate.model.sentences import say
 from quorate.model.service_files import FilesTestResult
 from quorate.model.words import LocalizedError
 
-from .agents.systemd_bus import SERVICE_INTERFACE, SystemdBus
 from .agents.unit_queries import SystemdUnit
 from .new_services import ask_systemd
 from .readiness.loaded import loaded_paths
 from .readiness.paths import ServicePathFinder
 from .readiness.sandboxed_tests import config_test_command, format_reason, service_user
+from .readiness.unit_commands import UnitCommand, build_program_test, list_tested_files, query_command
 from .readiness.unmounts import UnmountBegun, watch_for_unmounts
 
 TEST_SECONDS = 60.0
-# By program: the options that make it only test, those of its own that it keeps, and what it reads by default.
-_PROGRAM_TESTS = {
-    "haproxy": (("-c",), ("-f", "-C", "-L"), ()),
-    "nginx": (("-t", "-q"), ("-c", "-g", "-p"), ("/etc/nginx/nginx.conf",)),
-    "php-fpm": (
-        ("-t",),
-        ("-y", "--fpm-config", "-c", "--php-ini", "-p", "--prefix", "-d", "--define"),
-        ("/etc/php-fpm.conf", "/etc/php.ini"),
-    ),
-    **dict.fromkeys(
-        ("apachectl", "apache2ctl", "httpd"),
-        (
-            ("-t",),
-            ("-f", "-d", "-D"),
-            ("/etc/apache2/envvars", "/etc/apache2/apache2.conf", "/etc/httpd/conf/httpd.conf"),
-        ),
-    ),
-}
-_KEPT_FLAGS = {"php-fpm": ("-R", "--allow-to-run-as-root", "-n", "--no-php-ini")}  # These take no value.
-
-
-class UnitCommand(msgspec.Struct, frozen=True, kw_only=True):
-    """How systemd starts a service."""
-
-    argv: tuple[str, ...] = ()  # with its variables replaced
-    user: str = ""  # "" for root
-    environment: dict[str, str] = {}
 
 
 class _Test(msgspec.Struct, frozen=True, kw_only=True):
@@ -111,26 +79,8 @@ def _find_known_test(member: ResolvedResource, command: UnitCommand, node: str) 
         argv, user, environment = build_program_test(command.argv), command.user, command.environment
     if not argv:
         return None
-    named_files = tuple(word for word in argv[1:] if word.startswith("/"))
-    default_files = _PROGRAM_TESTS.get(_program_name(argv[0]), ((), (), ()))[2]
-    configuration = (*named_files, *filter(os.path.exists, default_files))
+    configuration = list_tested_files(argv)
     return _Test(argv=argv, user=user, has_network=True, environment=environment, configuration=configuration)
-
-
-def build_program_test(argv: Sequence[str]) -> tuple[str, ...] | None:
-    """Return the command that tests what this command would read, if the program is known."""
-    if not argv or (known := _PROGRAM_TESTS.get(_program_name(argv[0]))) is None:
-        return None
-    test_options, kept_options, _ = known
-    words = [part for word in argv for part in (word.split("=", 1) if word.startswith("--") else (word,))]
-    flags = (word for word in words if word in _KEPT_FLAGS.get(_program_name(argv[0]), ()))
-    options = (word for pair in pairwise(words) if pair[0] in kept_options for word in pair)
-    return (argv[0], *test_options, *flags, *options)
-
-
-def _program_name(path: str) -> str:
-    """Return the name without the version that Debian appends, as in `php-fpm8.2`."""
-    return os.path.basename(path).rstrip("0123456789.")
 
 
 def _run(test: _Test, mounts: tuple[str, ...]) -> FilesTestResult:
@@ -152,43 +102,4 @@ def _query_member(member: ResolvedResource) -> UnitCommand:
     """Raises LocalizedError."""
     if member.agent_class != "systemd" or not (name := unit_name(member.agent_type)).endswith(SERVICE_SUFFIX):
         return UnitCommand()
-
-    async def query(bus: SystemdBus) -> UnitCommand:
-        unit = SystemdUnit(bus, name)
-        await unit.query_state()
-        starts, user, assignments, files = [
-            await unit.query_property(SERVICE_INTERFACE, key)
-            for key in ("ExecStart", "User", "Environment", "EnvironmentFiles")
-        ]
-        environment = dict(assignment.partition("=")[::2] for assignment in assignments)
-        for path in (path for pattern, _ in files for path in sorted(glob.glob(pattern))):
-            environment |= _load_environment(path)
-        argv = (starts[0][0], *expand_arguments(starts[0][1][1:], environment)) if starts else ()
-        return UnitCommand(argv=argv, user="" if _is_root(user) else user, environment=environment)
-
-    return ask_systemd(query)
-
-
-def _is_root(user: str) -> bool:
-    try:
-        return (int(user) if user.isdecimal() else pwd.getpwnam(user or "root").pw_uid) == 0
-    except KeyError:  # The sandbox reports an unknown user.
-        return False
-
-
-def expand_arguments(words: Sequence[str], environment: Mapping[str, str]) -> Iterator[str]:
-    """Replace variables as systemd.service(5) says: `$NAME` becomes words, and `${NAME}` stays within its word."""
-    for word in words:
-        if re.fullmatch(r"\$\w+", word):
-            yield from (part.strip("'\"") for part in environment.get(word[1:], "").split())
-        else:
-            yield re.sub(r"\$\{(\w+)\}", lambda match: environment.get(match[1], ""), word)
-
-
-def _load_environment(path: str) -> dict[str, str]:
-    try:
-        text = Path(path).read_text(errors="replace")
-    except OSError as error:
-        raise LocalizedError(say("files.io-error", path=path, error=str(error.strerror))) from None
-    matches = re.finditer(r"""^[ \t]*(\w+)[ \t]*=[ \t]*(["']?)(.*?)\2[ \t]*$""", text.replace("\\\n", ""), re.MULTILINE)
-    return {match[1]: match[3] for match in matches}
+    return ask_systemd(lambda bus: query_command(SystemdUnit(bus, name)))

@@ -2,7 +2,8 @@
 
 Each node only reports facts (`ReadinessFact`) about what the service needs, such as whether its configuration file
 exists. `core/readiness` compares the nodes' facts, because a node cannot know whether it is the one that differs from
-the rest. The facts contain no secrets and no digests of secrets.
+the rest. The facts contain no secrets. Their digests have a key that is new for each check, and that only root on a
+node learns.
 """
 
 from __future__ import annotations
@@ -17,6 +18,8 @@ from quorate.model.sentences import LocalizedText
 
 FACTS_MAX: Final = 20_000  # per service and node
 PATHS_MAX: Final = 3000  # the most paths that one service may name
+BLANK: Final = "blank"  # in place of the digest of a file that has only comments
+DATA: Final = "data"  # in place of the digest of a file that differs between equal nodes, such as a log
 
 
 class ReadinessFact(msgspec.Struct, frozen=True, array_like=True):
@@ -55,7 +58,7 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
     """A request for a node's facts about the primitives in `services`. The reply is `Readiness`."""
 
     services: tuple[str, ...]
-    salt: bytes  # random; it salts the digests by which the nodes' files are compared
+    salt: bytes  # random; the key of the digests by which the nodes' files are compared
     # For a follow-up request: by service, the (kind, name) of the facts that only other nodes reported the first time.
     # The receiver then reports just these facts.
     also: dict[str, tuple[tuple[str, str], ...]] = {}
@@ -64,6 +67,7 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
     proposals: tuple[ParameterProposal, ...] = ()
     is_boot_only: bool = False  # The receiver only reports what it starts at boot.
     new_group: bytes = b""  # The XML of a group that is not committed yet. `services` are its members.
+    knows_digests: bool = False  # The sender compares "digest" facts, which release 0.5.0 would ignore.
     is_probe_only: bool = False  # The receiver only reports which members of `new_group` it runs.
 
 
@@ -87,6 +91,15 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     addresses: tuple[str, ...] = ()  # the node's own IP addresses, without the virtual IPs
     verdicts: tuple[AgentVerdict, ...] = ()
     boot: BootFacts | None = None  # the answer to `is_boot_only`
+
+
+class Comparison(msgspec.Struct, frozen=True, kw_only=True):
+    """What was compared for one primitive between a node and the node where it runs."""
+
+    service: str
+    node: str
+    reference: str
+    items: dict[str, tuple[str, ...]]  # the names by topic, such as "files"
 
 
 _decoder = msgspec.msgpack.Decoder(Readiness)
@@ -138,6 +151,7 @@ class Look(msgspec.Struct, frozen=True, kw_only=True):
     also: dict[str, tuple[tuple[str, str], ...]] = {}
     with_agents: bool = True
     disks: dict[str, bool] = {}  # for each mount point of a cluster file system, whether it is mounted here
+    links: tuple[str, ...] = ()  # the symbolic links that exist only where the cluster runs their resource
     # the node's own names and addresses, which are expected to differ between nodes
     marks: tuple[str, ...] = ()
     virtual_ips: tuple[str, ...] = ()  # the addresses that the cluster's resources bring up, in canonical form

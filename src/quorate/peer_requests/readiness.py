@@ -22,6 +22,7 @@ import msgspec
 
 from quorate.base.checks import programs
 from quorate.base.local_time import local_now
+from quorate.base.unit_guards import GuardFiles
 from quorate.core import effects as fx
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.cluster import Cluster, Resource
@@ -33,12 +34,15 @@ from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.services.groups import Groups
 from quorate.model import python
 from quorate.model.agents import AgentError, parse_metadata
+from quorate.model.agents.packaged_units import mount_unit_directory
 from quorate.model.agents.programs import NoSuchAgent
 from quorate.model.cib import Cib
 from quorate.model.masking.agent_output import collect_secrets
 from quorate.model.messages import protocol
 from quorate.model.readiness import Candidate, CouldStart, Look, Readiness, decode_readiness
+from quorate.model.sentences import say
 from quorate.model.settings import Settings
+from quorate.model.words import in_words
 from quorate.tools.client import Connection
 from quorate.tools.commands.agents import metadata
 from quorate.tools.failure import CommandFailed, Exit
@@ -71,6 +75,7 @@ def could_start(
         candidates=(),
         salt=request.salt,
         disks=_mount_points(cluster, settings.node),
+        links=_links(cluster, settings.node),
         marks=own_identifiers,
         virtual_ips=_virtual_ips(cluster, settings.node),
     )
@@ -110,9 +115,22 @@ def could_start(
             request, common_plan, cluster, describe, lambda plan: _run_check(plan, settings.run_dir)
         )
     candidates = tuple(map(describe, resources.values()))
-    return _run_check(
+    answer = _run_check(
         msgspec.structs.replace(common_plan, candidates=candidates, with_agents=request.with_agents), settings.run_dir
     )
+    return answer if request.knows_digests else _with_old_sender_note(answer)
+
+
+def _with_old_sender_note(answer: Readiness) -> Readiness:
+    """Keep a node of release 0.5.0 from taking files for equal whose digests it does not look at."""
+    note = in_words(say("readiness.old-sender"))  # That release does not know the code.
+    reports = {
+        name: msgspec.structs.replace(report, not_inspected=(*report.not_inspected, note))
+        if any(fact.kind == "digest" for fact in report.facts)
+        else report
+        for name, report in answer.services.items()
+    }
+    return msgspec.structs.replace(answer, services=reports)
 
 
 def _describe_primitive(
@@ -131,14 +149,12 @@ def _describe_primitive(
         params = with_secrets(store, rsc.history_id, params)
     except SecretError as error:  # The service could not start here either.
         missing_secret_reason = str(error)
+    standard = "lsb" if rsc.agent_class == "service" else rsc.agent_class
     try:
-        program = (
-            find(settings, rsc.agent_class, rsc.agent_provider, rsc.agent_type)
-            if rsc.agent_class in ("ocf", "lsb")
-            else ""
-        )
+        program = find(settings, standard, rsc.agent_provider, rsc.agent_type) if standard in ("ocf", "lsb") else ""
     except NoSuchAgent:
         program = ""
+        standard = "systemd" if rsc.agent_class == "service" and GuardFiles().has_systemd() else standard
     effect = fx.RunAgent(
         key="validate-all",
         resource=rsc.history_id,
@@ -151,12 +167,10 @@ def _describe_primitive(
         parameters=params,
         meta=_clone_meta(rsc),
     )
-    cgroup = cgroups.of(rsc.history_id)
-    if rsc.agent_class in ("systemd", "service"):
-        cgroup = Path("/sys/fs/cgroup/system.slice", f"{rsc.agent_type.removesuffix('.service')}.service")
+    cgroup = None if standard == "systemd" else cgroups.of(rsc.history_id)  # systemd knows the processes of a unit.
     return Candidate(
         id=rsc.history_id,
-        standard=rsc.agent_class,
+        standard=standard,
         agent=rsc.agent_type,
         program=program,
         parameters=params,
@@ -216,13 +230,20 @@ def _mount_points(cluster: Cluster, node_name: str) -> dict[str, bool]:
             directory = (
                 _read_parameters(cluster, rsc, node_name).get("directory", "")
                 if rsc.agent_type in _FILESYSTEM_AGENTS
-                else ""
+                else mount_unit_directory(rsc.agent_type)
             )
             if directory.startswith("/"):
                 is_mounted_by_directory[os.path.normpath(directory)] = any(
                     host.name == node_name for host in rsc.running_on
                 )
     return is_mounted_by_directory
+
+
+def _links(cluster: Cluster, node_name: str) -> tuple[str, ...]:
+    """Return the symbolic links that the cluster's resources would make on this node."""
+    resources = (rsc for top in cluster.resources for rsc in primitives(top) if rsc.agent_type == "symlink")
+    links = (_read_parameters(cluster, rsc, node_name).get("link", "") for rsc in resources)
+    return tuple(os.path.normpath(link) for link in links if link)
 
 
 def _virtual_ips(cluster: Cluster, node_name: str) -> tuple[str, ...]:

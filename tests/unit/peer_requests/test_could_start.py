@@ -78,7 +78,7 @@ def worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> PeerRequestExecut
 
 
 def test_a_node_reports_its_facts(worker: PeerRequestExecutor) -> None:
-    answer = worker.execute_request(CouldStart(services=("goods", "gone"), salt=b"salt"))
+    answer = worker.execute_request(CouldStart(services=("goods", "gone"), salt=b"salt", knows_digests=True))
     assert answer.problem == ""
     services = decode_readiness(answer.data).services
     assert services["goods"].is_active and services["goods"].not_inspected == ()  # the status shows it active on n2

@@ -30,7 +30,13 @@ def check_readiness(
     environ: Mapping[str, str], status: StatusReply, cib: Cib, service_names: tuple[str, ...] = ()
 ) -> ReadinessCheckResult:
     """Compare the nodes, and add what they start at boot and what is down. Raises CommandFailed."""
-    result = compare_nodes(environ, status, cib, service_names)
+    return complete_check(environ, status, cib, compare_nodes(environ, status, cib, service_names))
+
+
+def complete_check(
+    environ: Mapping[str, str], status: StatusReply, cib: Cib, result: ReadinessCheckResult
+) -> ReadinessCheckResult:
+    """Add to a comparison what the nodes start at boot, and what is down. Raises CommandFailed."""
     ids = {name.partition(":")[0] for service in result.services for name in (service.id, *service.primitive_ids)}
     has_units = any(unit.id in ids for unit in managed_units(cib, result.at))
     boot_by_node = ask_boot_facts(environ, result.nodes) if has_units and result.nodes else {}

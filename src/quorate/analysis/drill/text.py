@@ -12,6 +12,9 @@ import html
 import json
 from collections.abc import Iterator, Sequence
 
+import msgspec
+
+from quorate.model.sentences import say
 from quorate.model.state.drills import Drill, DrillStep
 from quorate.model.words import in_words
 from quorate.tools.history.text import format_route, format_time
@@ -25,6 +28,14 @@ EXIT_READY, EXIT_WARNING, EXIT_NOT_READY, EXIT_UNCHECKED = (
     3,
 )  # exit codes, the same as those of `quorate doctor`
 SEVERITY_LABELS = {"error": "CANNOT START", "warning": "MAY FAIL"}
+# The differences that `quorate service push` removes.
+_FILE_CODES = (
+    "drill.content",
+    "drill.one-more",
+    "readiness.other-files",
+    "readiness.extra-file",
+    "readiness.wrong-key",
+)
 
 
 def exit_code(result: ReadinessCheckResult) -> int:
@@ -50,6 +61,10 @@ def format_check(result: ReadinessCheckResult) -> Iterator[str]:
     for item in result.unchecked:
         yield f"{'NOT CHECKED':<13} {item}"
     yield from (f"{'NOTE':<13} {note}" for note in result.notes)
+    if any(problem.localized_message.code in _FILE_CODES for problem in result.problems):
+        yield f"{'NOTE':<13} {in_words(say('readiness.push-files'))}"
+    if result.compared:
+        yield f"{'COMPARED':<13} {in_words(result.coverage())}"
     yield format_summary(result)
 
 
@@ -100,6 +115,7 @@ def format_json(result: ReadinessCheckResult) -> str:
             "down": result.outages,
             "not_checked": result.unchecked,
             "notes": result.notes,
+            "compared": msgspec.to_builtins(result.compared),
         },
         indent=2,
         ensure_ascii=False,

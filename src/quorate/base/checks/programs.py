@@ -145,7 +145,9 @@ def require_trusted(program: str, paths: Iterable[str], user: str = "") -> None:
 
 def output(argv: Sequence[str]) -> str:
     """Return the output of a system query, whatever its exit code, or "" if it is not installed. Raises NotChecked."""
-    return run(argv).out
+    if (result := run(argv)).code is None:  # A part of the output would pass for all of it.
+        raise NotChecked(say("readiness.slow-query", program=argv[0], seconds=TIMEOUT_SECONDS))
+    return result.out
 
 
 def list_stuck_pids() -> list[int]:

@@ -6,8 +6,8 @@ where the service runs is the *reference*, because the service is known to work 
 problem found on a node.
 
 Most facts must be equal, and a difference is a problem of the other node. Some facts, such as a missing library, are
-reported only when something is wrong. Others need their own rule (`special`): file contents, user IDs, ports and
-certificates.
+reported only when something is wrong. Others need their own rule (`files`, `special`). A fact that one node has not
+reported is never equal: `evidence` accounts for it.
 
 Things that a service creates for itself, such as logs, PID files and sockets, are not compared.
 """
@@ -19,17 +19,19 @@ from typing import Literal
 
 import msgspec
 
-from quorate.model.readiness import Readiness, ReadinessFact
+from quorate.model.readiness import Comparison, PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import ReadinessProblem
 
+from .compared_service import ComparedService
+from .evidence import list_compared_items, list_missing_facts, list_questions
 from .node_names import is_name_of, is_same_host
-from .special import SPECIAL_CHECKS, ComparedService, is_created_at_runtime
+from .runtime_paths import is_created_at_runtime
+from .special import SPECIAL_CHECKS
 
 Severity = Literal["error", "warning"]
 FactsByKey = dict[tuple[str, str], ReadinessFact]  # by (kind, name)
 FOLLOW_UP_FACTS_MAX = 400  # per node, because the follow-up questions travel in one message
-FOLLOW_UP_KINDS = ("path", "user", "group", "host", "locale")
 PEER_KIND = "peer"  # An item of this kind asks nothing. It is a name or an address of another node.
 _PEER_ADDRESSES_MAX = 16  # per node
 
@@ -56,7 +58,6 @@ _EQUALITY_RULES: Mapping[str, _EqualityRule] = {
     "volume-group": _EqualityRule("drill.no-volume-group"),
     "locale": _EqualityRule("drill.no-locale"),
     "host": _EqualityRule("drill.no-host", "drill.other-host"),
-    "unit": _EqualityRule("drill.no-unit", "drill.unit-masked"),
     "card": _EqualityRule("drill.no-card", "drill.card-down"),  # a network interface
     # this kind and the next two describe the interface that serves an address
     "network-of": _EqualityRule("drill.no-network", "drill.other-network", "warning"),
@@ -75,6 +76,10 @@ _DEFECT_RULES: Mapping[str, tuple[str, Severity]] = {
     "made": ("drill.no-folder", "error"),  # a directory that the service needs is missing
     "secret": ("drill.no-secret", "error"),
     "mounted": ("drill.mounted", "error"),  # a file system is mounted outside the cluster
+    "needed-unit": ("readiness.no-needed-unit", "error"),
+    "forbidden-path": ("readiness.forbidden-path", "error"),
+    "unwritable": ("readiness.unwritable", "error"),
+    "stale-map": ("readiness.stale-map", "warning"),
     "unreadable-disk": ("drill.unreadable-disk", "error"),
 }
 
@@ -89,47 +94,95 @@ def reference_node(service: str, answers: Mapping[str, Readiness]) -> str | None
     )
 
 
-def follow_up_requests(answers: Mapping[str, Readiness]) -> dict[str, dict[str, tuple[tuple[str, str], ...]]]:
-    """Return the facts to request in a second round, by node and service.
+def follow_up_requests(
+    answers: Mapping[str, Readiness], details: Mapping[str, Readiness] | None = None
+) -> dict[str, dict[str, tuple[tuple[str, str], ...]]]:
+    """Return the facts to request in a further round, by node and service. `details` has the answers of earlier ones.
 
     The other nodes are asked about the paths, users and so on that only the reference has reported. The round also
     fetches the line-by-line details of files that differ. For these, each node is told the names and addresses of its
     peers.
     """
     requests: dict[str, dict[str, dict[tuple[str, str], None]]] = {}
-    comparing_nodes: dict[str, str] = {}  # The nodes that compare lines, each with one service for which it does.
-
-    def request_fact(node: str, service: str, *fact: str) -> None:
-        node_requests = requests.setdefault(node, {})
-        if sum(map(len, node_requests.values())) < FOLLOW_UP_FACTS_MAX:
-            node_requests.setdefault(service, {})[fact[0], fact[1]] = None
-
-    for service in _service_names(answers):
-        reference = reference_node(service, answers)
-        if reference is None:
-            continue
-        reference_facts = _facts_by_key(answers, reference, service)
-        for node, answer in answers.items():
-            if node == reference or service not in answer.services:
-                continue
-            node_facts = _facts_by_key(answers, node, service)
-            for (kind, name), fact in reference_facts.items():
-                if kind in FOLLOW_UP_KINDS and fact.value and (kind, name) not in node_facts:
-                    request_fact(node, service, kind, name)
-                elif (
-                    kind == "content"
-                    and (node_fact := node_facts.get((kind, name))) is not None
-                    and node_fact.value != fact.value
-                ):
-                    request_fact(node, service, "path", name)
-                    request_fact(reference, service, "path", name)
-                    comparing_nodes |= {node: service, reference: service}
-    for node, service in comparing_nodes.items():
-        requests[node].setdefault(service, {}).update({(PEER_KIND, word): None for word in _peer_words(answers, node)})
+    for service, comparison in _list_comparisons(answers, details or {}, 0):
+        for node, item in () if comparison.is_reference else list_questions(comparison):
+            node_requests = requests.setdefault(node, {})
+            if sum(map(len, node_requests.values())) < FOLLOW_UP_FACTS_MAX:
+                node_requests.setdefault(service, {})[item] = None
+    for node, node_requests in requests.items():
+        next(iter(node_requests.values())).update({(PEER_KIND, word): None for word in _peer_words(answers, node)})
     return {
         node: {service: tuple(facts) for service, facts in facts_by_service.items()}
         for node, facts_by_service in requests.items()
     }
+
+
+def merge_details(details: Mapping[str, Readiness], answers: Mapping[str, Readiness]) -> dict[str, Readiness]:
+    """Return the answers of the earlier follow-up rounds with those of one more."""
+    merged = dict(details)
+    for node, answer in answers.items():
+        reports = dict(details[node].services) if node in details else {}
+        for service in answer.services:
+            facts = _facts_by_key(details, node, service) | _facts_by_key(answers, node, service)
+            reports[service] = PrimitiveReport(facts=tuple(facts.values()))
+        merged[node] = Readiness(node=node, services=reports)
+    return merged
+
+
+def find_unchecked(
+    answers: Mapping[str, Readiness], details: Mapping[str, Readiness]
+) -> dict[tuple[str, Sentence], tuple[str, ...]]:
+    """Return the services for each node and each message about facts that were not obtained from it."""
+    services: dict[tuple[str, Sentence], tuple[str, ...]] = {}
+    for service, comparison in _list_comparisons(answers, details, 0):
+        messages = [
+            (comparison.node, say("readiness.unread", path=fact.name, why=fact.value))
+            for fact in comparison.node_facts("unread")
+            if ("leads-to-disk", fact.name) not in comparison.facts
+        ]
+        names_by_node: dict[str, dict[str, None]] = {}
+        for node, fact in () if comparison.is_reference else list_missing_facts(comparison):
+            names_by_node.setdefault(node, {})[fact.name] = None
+        messages += [(node, say("readiness.unanswered", names=tuple(names))) for node, names in names_by_node.items()]
+        for key in messages:
+            services[key] = tuple(dict.fromkeys((*services.get(key, ()), service)))
+    return services
+
+
+def list_compared(answers: Mapping[str, Readiness], details: Mapping[str, Readiness]) -> tuple[Comparison, ...]:
+    """Return what was compared for each service and each node other than its reference."""
+    return tuple(
+        Comparison(service=service, node=pair.node, reference=pair.reference, items=list_compared_items(pair))
+        for service, pair in _list_comparisons(answers, details, 0)
+        if not pair.is_reference
+    )
+
+
+def _list_comparisons(
+    answers: Mapping[str, Readiness], details: Mapping[str, Readiness], now: int
+) -> Iterator[tuple[str, ComparedService]]:
+    """Yield each service with its facts on each node that has reported it, including the reference."""
+    address_owners = {address: node for node, answer in sorted(answers.items()) for address in answer.addresses}
+    for service in _service_names(answers):
+        if (reference := reference_node(service, answers)) is None:
+            continue
+        reference_facts = _facts_by_key(answers, reference, service) | _facts_by_key(details, reference, service)
+        for node, answer in sorted(answers.items()):
+            if service in answer.services:
+                yield (
+                    service,
+                    ComparedService(
+                        node=node,
+                        reference=reference,
+                        facts=_facts_by_key(answers, node, service) | _facts_by_key(details, node, service),
+                        facts_on_reference=reference_facts,
+                        now=now,
+                        is_active=answer.services[service].is_active,
+                        packages=answer.packages,
+                        addresses=answer.addresses,
+                        address_owners=address_owners,
+                    ),
+                )
 
 
 def find_problems(
@@ -139,32 +192,12 @@ def find_problems(
 
     `details` has the answers to `follow_up_requests`. A problem that affects several services is reported once.
     """
-    address_owners = {address: node for node, answer in sorted(answers.items()) for address in answer.addresses}
     by_message: dict[tuple[str, Sentence], tuple[list[str], Severity]] = {}
-    for service in _service_names(answers):
-        reference = reference_node(service, answers)
-        if reference is None:
-            continue
-        reference_facts = _facts_by_key(answers, reference, service) | _facts_by_key(details, reference, service)
-        for node in sorted(answers):
-            if service not in answers[node].services:
-                continue
-            node_facts = _facts_by_key(answers, node, service) | _facts_by_key(details, node, service)
-            comparison = ComparedService(
-                node=node,
-                reference=reference,
-                facts=node_facts,
-                facts_on_reference=reference_facts,
-                now=now,
-                is_active=answers[node].services[service].is_active,
-                packages=answers[node].packages,
-                addresses=answers[node].addresses,
-                address_owners=address_owners,
-            )
-            for severity, message in _compare_service(comparison):
-                services, _ = by_message.setdefault((node, message), ([], severity))
-                if service not in services:
-                    services.append(service)
+    for service, comparison in _list_comparisons(answers, details, now):
+        for severity, message in _compare_service(comparison):
+            services, _ = by_message.setdefault((comparison.node, message), ([], severity))
+            if service not in services:
+                services.append(service)
     problems = [
         ReadinessProblem(node=node, services=tuple(services), severity=severity, localized_message=message)
         for (node, message), (services, severity) in by_message.items()
@@ -212,8 +245,8 @@ def _compare_service(comparison: ComparedService) -> Iterator[tuple[Severity, Se
 def _compare_fact(
     comparison: ComparedService, rule: _EqualityRule, fact: ReadinessFact, node_fact: ReadinessFact | None
 ) -> Iterator[tuple[Severity, Sentence]]:
-    """Yield a problem if the node's fact differs from the reference's. A fact that the node has not reported is
-    unknown, not missing.
+    """Yield a problem if the node's fact differs from the reference's. `find_unchecked` lists the facts that the node has not
+    reported.
     """
     code = (
         ""

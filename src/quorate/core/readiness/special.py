@@ -1,4 +1,4 @@
-"""Readiness checks that need their own rule: paths, file contents, packages, user IDs, ports, certificates and the
+"""Readiness checks that need their own rule: units, packages, user IDs, ports, certificates and the
 output of test commands.
 
 A readiness check finds out whether a node could start a service. Each node reports facts, and each `ReadinessFact` has
@@ -10,175 +10,58 @@ It yields a severity and a localized message for each problem.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
-from typing import Literal
-
-import msgspec
 
 from quorate.model.dates.time import clamp_to_calendar
-from quorate.model.readiness import ReadinessFact
-from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.readiness import BLANK
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_digits
 
+from .compared_service import ComparedService, Problems
+from .files import FILE_COMPARISONS
 from .node_names import first_unmatched_rule
 
-Problems = Iterator[tuple[Literal["error", "warning"], Sentence]]
 EXPIRY_WARNING_SECONDS = 21 * 86_400
 _WILDCARD_ADDRESSES = ("0.0.0.0", "*", "::", "")
 _ACCEPT_POLICY = "policy accept;"  # ends the header of an nftables chain that blocks nothing by default
 _NO_LOGIN_SHELLS = ("nologin", "false")
 
 
-class ComparedService(msgspec.Struct, frozen=True, kw_only=True):
-    """The facts about one service on `node` and on the `reference` node, which may be the same node."""
-
-    node: str
-    reference: str
-    facts: Mapping[tuple[str, str], ReadinessFact]  # the facts of `node`, by (kind, name)
-    facts_on_reference: Mapping[tuple[str, str], ReadinessFact]  # the facts of `reference`, by (kind, name)
-    now: int
-    is_active: bool  # the service runs on `node`
-    packages: Mapping[str, str] = {}  # all packages installed on `node`; empty if unknown
-    addresses: tuple[str, ...] = ()  # the own addresses of `node`
-    address_owners: Mapping[str, str] = {}  # the node that has each address, except for virtual IPs
-
-    def node_value(self, kind: str, name: str) -> str:
-        fact = self.facts.get((kind, name))
-        return "" if fact is None else fact.value
-
-    def reference_facts(self, kind: str) -> Iterator[ReadinessFact]:
-        """Return the reference node's non-empty facts of one kind."""
-        return (fact for (fact_kind, _), fact in self.facts_on_reference.items() if fact_kind == kind and fact.value)
-
-    def node_facts(self, kind: str) -> Iterator[ReadinessFact]:
-        return (fact for (fact_kind, _), fact in self.facts.items() if fact_kind == kind and fact.value)
-
-    @property
-    def is_reference(self) -> bool:
-        return self.node == self.reference
-
-
-def _format_named_by(fact: ReadinessFact) -> LocalizedText:
-    """Return the part of a message that names the parameter or file which refers to the thing, or ""."""
-    return (
-        say("drill.named-by", by=fact.referenced_by) if fact.referenced_by and fact.referenced_by != fact.name else ""
-    )
-
-
-def _leads_to_same_disk(comparison: ComparedService, path: str) -> bool:
-    """Return whether a link leads to the same cluster file system on both nodes. It dangles where that is unmounted."""
-    fact = comparison.facts_on_reference.get(("leads-to-disk", path))
-    return fact is not None and fact.value == comparison.node_value("leads-to-disk", path)
-
-
-def _check_paths(comparison: ComparedService) -> Problems:
-    """Report paths that differ. A missing directory is reported instead of its contents, and a missing package instead
-    of its files.
-    """
-    missing_paths: list[str] = []
-    for fact in sorted(comparison.reference_facts("path"), key=lambda path_fact: path_fact.name):
-        node_value = comparison.node_value("path", fact.name)
-        if (
-            is_created_at_runtime(fact.name, fact.value)
-            or node_value == fact.value
-            or ("path", fact.name) not in comparison.facts
-            or _leads_to_same_disk(comparison, fact.name)
-        ):
+def _check_units(comparison: ComparedService) -> Problems:
+    """Report units that systemd cannot load, or that consist of other files or parts."""
+    reference = comparison.reference
+    for fact in comparison.reference_facts("unit"):
+        node_fact = comparison.facts.get(("unit", fact.name))
+        if node_fact is None or node_fact.value in ("present", fact.value):
             continue
-        if node_value:
-            yield (
-                "error",
-                say(
-                    "drill.other-kind",
-                    path=fact.name,
-                    kind=node_value,
-                    other=fact.value,
-                    reference=comparison.reference,
-                ),
-            )
-            continue
-        # a "from" fact names the package that a path comes from
-        package = comparison.facts_on_reference.get(("from", fact.name))
-        is_package_missing = (
-            package is not None and bool(comparison.packages) and package.value not in comparison.packages
-        )
-        if is_package_missing or any(fact.name.startswith(parent + "/") for parent in missing_paths):
-            continue
-        missing_paths.append(fact.name)
-        yield "error", say("drill.no-path", path=fact.name, by=_format_named_by(fact), reference=comparison.reference)
-    # Files under /etc that only this node has. The service still runs on the reference node, but would not start there
-    # again.
-    for fact in comparison.node_facts("path"):
-        reference_fact = comparison.facts_on_reference.get(("path", fact.name))
-        if (
-            reference_fact is not None
-            and not reference_fact.value
-            and not is_created_at_runtime(fact.name, fact.value)
-            and fact.name.startswith("/etc/")
-        ):
-            yield (
-                "warning",
-                say("drill.only-here", path=fact.name, node=comparison.node, reference=comparison.reference),
-            )
-
-
-def check_patterns(comparison: ComparedService) -> Problems:
-    """Report files that match a pattern only on this node and so are read only here, as with `include conf.d/*.conf`."""
-    for fact in comparison.node_facts("pattern"):
-        reference_paths = comparison.facts_on_reference.get(("pattern", fact.name), fact).value.splitlines()
+        code = {"": "drill.no-unit", "masked": "drill.unit-masked"}.get(node_fact.value, "readiness.bad-unit")
+        yield "error", say(code, name=fact.name, value=node_fact.value, reference=reference)
+    for fact in comparison.node_facts("unit-files"):
+        reference_paths = comparison.facts_on_reference.get(("unit-files", fact.name), fact).value.splitlines()
+        harmless_digests = {BLANK, *(comparison.reference_value("digest", path) for path in reference_paths)} - {""}
         for path in fact.value.splitlines():
-            if path not in reference_paths and not is_created_at_runtime(path, "file"):
-                yield "warning", say("drill.one-more", path=path, pattern=fact.name, reference=comparison.reference)
+            if path not in reference_paths and comparison.node_value("digest", path) not in harmless_digests:
+                yield "warning", say("readiness.extra-unit-file", path=path, name=fact.name, reference=reference)
+    for fact in comparison.reference_facts("unit-parts"):
+        node_parts = comparison.facts.get(("unit-parts", fact.name), fact).value.split()
+        for part in fact.value.split():
+            if part not in node_parts and comparison.reference_value("unit", part) == "present":
+                yield "warning", say("readiness.missing-part", name=fact.name, part=part, reference=reference)
 
 
-def _check_permissions(comparison: ComparedService) -> Problems:
-    for kind, code in (("mode", "drill.mode"), ("owner", "drill.owner")):
-        for fact in comparison.reference_facts(kind):
-            if _leads_to_same_disk(comparison, fact.name):
-                continue
-            node_value = comparison.node_value(kind, fact.name)
-            path_fact = comparison.facts_on_reference.get(("path", fact.name))
-            if (
-                node_value
-                and node_value != fact.value
-                and not is_created_at_runtime(fact.name, path_fact.value if path_fact is not None else "file")
-            ):
-                yield (
-                    "error",
-                    say(code, path=fact.name, value=node_value, other=fact.value, reference=comparison.reference),
-                )
-
-
-def _check_contents(comparison: ComparedService) -> Problems:
-    for fact in comparison.reference_facts("content"):
-        node_value = comparison.node_value("content", fact.name)
-        if node_value and node_value != fact.value and not _leads_to_same_disk(comparison, fact.name):
-            line = _first_difference(
-                comparison.node_value("lines", fact.name), comparison.facts_on_reference.get(("lines", fact.name))
-            )
-            if line is None:
-                continue
-            location = say("drill.from-line", line=line) if line else ""
-            yield "warning", say("drill.content", path=fact.name, where=location, reference=comparison.reference)
-
-
-def _first_difference(node_lines: str, reference_fact: ReadinessFact | None) -> int | None:
-    """Return the number of the first line of the node's file that differs from the reference's, 0 if that is unknown,
-    or None if the files differ only in the nodes that they name.
-
-    Each file is given as a list of "line number:digest" entries.
-    """
-    if not node_lines or reference_fact is None:
-        return 0
-    node_entries, reference_digests = (
-        [entry.partition(":") for entry in node_lines.split()],
-        [entry.partition(":")[2] for entry in reference_fact.value.split()],
-    )
-    for position, (number, _, digest) in enumerate(node_entries):
-        if position >= len(reference_digests) or reference_digests[position] != digest:
-            return int(number)
-    return None if len(node_entries) == len(reference_digests) else int(node_entries[-1][0]) + 1
+def _check_keys(comparison: ComparedService) -> Problems:
+    """Report private keys that do not belong to their certificates. A key without a certificate must be the same."""
+    for key in comparison.reference_facts("key"):
+        node_key = comparison.node_value("key", key.name)
+        certificates = [fact.name for fact in comparison.reference_facts("certificate-key") if fact.value == key.value]
+        if not node_key or "present" in (key.value, node_key):  # Release 0.5.0 gives no digest.
+            continue
+        if not certificates and node_key != key.value:
+            yield "warning", say("drill.content", path=key.name, where="", reference=comparison.reference)
+        for path in certificates:
+            if comparison.node_value("certificate-key", path) not in ("", node_key):
+                yield "error", say("readiness.wrong-key", path=key.name, certificate=path)
 
 
 def check_packages(comparison: ComparedService) -> Problems:
@@ -311,20 +194,6 @@ def _check_bound_addresses(comparison: ComparedService) -> Problems:
             yield "error", say("readiness.absent-address", address=address, by=source)
 
 
-def _check_empty_directories(comparison: ComparedService) -> Problems:
-    """Report directories that have files only on the reference node, such as the pages of a web server."""
-    empty_paths: list[str] = []
-    for path in sorted(fact.name for fact in comparison.reference_facts("has-files") if fact.value == "yes"):
-        if (
-            comparison.node_value("has-files", path) == "no"
-            and not comparison.is_active
-            and not is_temporary_directory(path)
-            and not any(path.startswith(f"{parent}/") for parent in empty_paths)
-        ):
-            empty_paths.append(path)
-            yield "warning", say("readiness.empty-directory", path=path, reference=comparison.reference)
-
-
 def _format_day(value: str) -> str:
     return f"{datetime.fromtimestamp(clamp_to_calendar(parse_digits(value)), UTC):%F}"
 
@@ -338,14 +207,10 @@ def _check_confinement_and_firewall(comparison: ComparedService) -> Problems:
         reference_fact = comparison.facts_on_reference.get(("confined", fact.name))
         if fact.value == "enforce" and reference_fact is not None and reference_fact.value != "enforce":
             yield "warning", say("drill.confined", name=fact.name, reference=comparison.reference)
-    reference_fact, node_fact = (
-        comparison.facts_on_reference.get(("firewall", "input")),
-        comparison.facts.get(("firewall", "input")),
-    )
-    if reference_fact is not None and node_fact is not None and node_fact.value != reference_fact.value:
+    if (node_fact := comparison.facts.get(("firewall", "input"))) is not None:
         own_rules, reference_rules = (
-            [rule for rule in firewall.value.splitlines() if not rule.endswith(_ACCEPT_POLICY)]
-            for firewall in (node_fact, reference_fact)
+            [rule for rule in rules.splitlines() if not rule.endswith(_ACCEPT_POLICY)]
+            for rules in (node_fact.value, comparison.reference_value("firewall", "input"))
         )
         node, reference, owners = comparison.node, comparison.reference, comparison.address_owners
         extra_rule = first_unmatched_rule(node, own_rules, reference, reference_rules, owners)
@@ -442,15 +307,13 @@ def _format_reason(value: str) -> LocalizedText:
 
 
 _COMPARISONS = (
-    _check_paths,
-    check_patterns,
-    _check_permissions,
-    _check_contents,
+    *FILE_COMPARISONS,
+    _check_units,
     check_packages,
     _check_accounts,
     _check_ports,
     _check_bound_addresses,
-    _check_empty_directories,
+    _check_keys,
     _check_confinement_and_firewall,
 )
 
@@ -467,33 +330,3 @@ SPECIAL_CHECKS: tuple[Callable[[ComparedService], Problems], ...] = (
     check_disk_space,
     _check_agent_and_tests,
 )
-
-
-# Paths that a service or the system creates at run time. It is normal for them to exist on one node and not on another.
-
-_RUNTIME_DIRECTORIES = (
-    "/run/",
-    "/var/run/",
-    "/var/lock/",
-    "/var/cache/",
-    "/var/spool/",
-    "/var/log/",
-    "/tmp/",
-    "/var/tmp/",
-)
-_VOLATILE_DIRECTORIES = ("/run/", "/var/run/", "/var/lock/", "/tmp/", "/var/tmp/")
-_RUNTIME_SUFFIXES = (".pid", ".sock", ".socket", ".log", ".lock", ".state", ".err", ".rdb", ".aof")
-
-
-def is_temporary_directory(path: str) -> bool:
-    """Return whether a directory holds logs, caches and the like, which a service does not need to start."""
-    return f"{path}/".startswith(_RUNTIME_DIRECTORIES)
-
-
-def is_created_at_runtime(path: str, kind: str) -> bool:
-    """Return whether a service or the system creates this path at run time. A directory counts only if it does not
-    survive a reboot.
-    """
-    if kind == "folder":
-        return path.startswith(_VOLATILE_DIRECTORIES)
-    return kind in ("socket", "pipe") or path.startswith(_RUNTIME_DIRECTORIES) or path.endswith(_RUNTIME_SUFFIXES)

@@ -24,39 +24,43 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import kernel
+from quorate.base.checks.programs import NotChecked
 from quorate.base.nfs_init_script import NFS_INIT_SCRIPT, would_use_init_script
 from quorate.base.optional_files import read_text_or_empty
+from quorate.base.unit_guards import GuardFiles
 from quorate.core.readiness import PEER_KIND
-from quorate.core.readiness.special import is_temporary_directory
+from quorate.core.readiness.runtime_paths import is_temporary_directory
+from quorate.model.agents.packaged_units import mount_unit_directory
+from quorate.model.agents.programs import is_valid_name, unit_name
 from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.readiness import FACTS_MAX, Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.secrets import names_a_secret
-from quorate.model.sentences import Sentence, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import boolean
+from quorate.model.words import LocalizedError
 
 from . import machine, network, packages, permissions, sandboxed_tests
 from .bound_addresses import bound_address_facts, own_addresses
-from .paths import (
-    FileDigester,
-    ServicePathFinder,
-    configuration_text,
+from .digests import FileDigester
+from .file_facts import (
     directory_content_facts,
-    disk_group_ids,
-    file_type,
-    is_below,
     parent_directory_facts,
     path_facts,
-    read_text_file,
+    pattern_fact,
     service_path_facts,
+    unwritable_facts,
 )
+from .paths import ServicePathFinder, configuration_text, disk_group_ids, file_type, is_below, read_text_file
 from .proposals import judge_trials
+from .service_paths import add_unnamed_paths, follow_service, list_pids
+from .trees import tree_facts
+from .units import Unit, query_units
 from .unmounts import UnmountBegun, watch_for_unmounts
 
-_PROGRAMS_MAX = 20
+_PROGRAMS_MAX = 40
 _REQUIRED_BINARY = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
 _SHELL_ASSIGNMENT = re.compile(r"""^\s*(?::\s*\$\{)?(\w+)(?::?=)["']?([\w./-]+)["']?\}?\s*$""", re.MULTILINE)
 _CREATES_MOUNT_POINT = re.compile(r"\bmkdir\b.*\bMOUNTPOINT\b")
-_PID = re.compile(r"\s*(\d+)\s*")
 _PROGRAM_DIRECTORIES = ("/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin")
 OCF_BINARIES_FILE = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
 
@@ -73,14 +77,15 @@ def collect_readiness(request: Look) -> Readiness:
     if request.also:
         digester = FileDigester(
             request.salt,
-            (*request.marks, *own_addresses(network.list_nics(), request.virtual_ips)),
+            request.marks,
             [name for items in request.also.values() for kind, name in items if kind == PEER_KIND],
+            own_addresses(network.list_nics(), request.virtual_ips),
         )
         reports = {
             name: PrimitiveReport(
                 facts=_encodable_facts(
                     (
-                        *_requested_facts(requested_items, digester, tuple(request.disks)),
+                        *_requested_facts(requested_items, digester, tuple(request.disks), request.links),
                         *_requested_path_facts(request, requested_items),
                     )
                 )
@@ -105,12 +110,15 @@ def collect_readiness(request: Look) -> Readiness:
 
 
 def _requested_facts(
-    items: Iterable[tuple[str, str]], digester: FileDigester, disks: tuple[str, ...]
+    items: Iterable[tuple[str, str]], digester: FileDigester, disks: tuple[str, ...], links: tuple[str, ...]
 ) -> Iterator[ReadinessFact]:
     """Yield the facts for (kind, name) items. An item that does not exist gets a fact with an empty value."""
     for kind, name in items:
         if kind == "path":
             yield from path_facts(name, "", digester, disks, digest_per_line=True)
+            continue
+        if kind == "tree":
+            yield from tree_facts(name, digester, (*disks, *links), with_files=True)
             continue
         item_facts: list[ReadinessFact] = []
         if kind in ("user", "group"):
@@ -118,6 +126,10 @@ def _requested_facts(
             item_facts += permissions.limit_facts((name,))
         elif kind == "host":
             item_facts += network.host_name_facts((name,))
+        elif kind == "pattern":
+            item_facts.append(pattern_fact(name, digester))
+        elif kind == "unit":
+            item_facts += query_units((unit_name(name),), with_parts=False)[0].list_facts(name)
         elif kind == "locale":
             item_facts += machine.locale_facts((name,))
         yield from item_facts
@@ -151,6 +163,9 @@ class _NodeFacts:
             for candidate in candidates
             if candidate.agent == "Filesystem" and _CREATES_MOUNT_POINT.search(read_text_file(candidate.program) or "")
         }
+        self.created_mount_points |= {  # systemd creates the mount point of a mount unit.
+            mount_unit_directory(candidate.agent) for candidate in candidates if candidate.standard == "systemd"
+        }
         self.sockets = network.listening_sockets()
         self.nics = network.list_nics()
         self.sysctl_facts = tuple(machine.sysctl_facts())
@@ -162,99 +177,166 @@ def _service_report(
     request: Look, candidate: Candidate, digester: FileDigester, node_facts: _NodeFacts
 ) -> PrimitiveReport:
     """Collect all facts about one service, and the list of what could not be checked."""
-    service_facts: list[ReadinessFact] = []
-    skipped_checks: list[Sentence | str] = []
-    parameters = candidate.all_parameters
-    disks = tuple(request.disks)
-    path_finder, pids = ServicePathFinder(), _cgroup_pids(candidate)
-    units = machine.unit_files(candidate.agent) if candidate.standard in ("systemd", "service") else ()
-    path_finder.follow_parameters(
-        {**parameters, **network.process_command_lines(pids)},
-        (*units, *sandboxed_tests.default_service_files(candidate)),
+    facts: list[ReadinessFact] = []
+    skipped_checks: list[LocalizedText] = []
+    try:
+        for result in _inspect_service(request, candidate, digester, node_facts):
+            if isinstance(result, ReadinessFact):
+                facts.append(result)
+            else:
+                skipped_checks.append(result)
+    except NotChecked as refusal:
+        skipped_checks.append(refusal.reason)
+    except LocalizedError as error:
+        skipped_checks.append(error.localized_message)
+    except OSError as error:
+        skipped_checks.append(say("readiness.unread", path=str(error.filename), why=str(error.strerror)))
+    reported_facts = _encodable_facts(
+        fact
+        for fact in facts
+        if not is_below(fact.name, node_facts.cluster_links)
+        or (candidate.is_active and fact.kind in ("certificate", "certificate-from"))  # They need no comparison.
     )
-    if path_finder.is_truncated:
-        skipped_checks.append(say("drill.too-many-paths", most=len(path_finder.paths)))
-    service_facts += service_path_facts(path_finder, disks, digester, node_facts.created_mount_points)
-    service_facts += parent_directory_facts(path_finder, disks, digester)
-    content_facts = list(directory_content_facts(path_finder.paths, disks))
-    service_facts += content_facts
-    skipped_checks += (
-        say("readiness.unread-directory", path=fact.name)
-        for fact in content_facts
-        if fact.value == "unknown" and not is_temporary_directory(fact.name)
+    if len(reported_facts) == FACTS_MAX:
+        skipped_checks.append(say("drill.too-many-paths", most=sum(fact.kind == "path" for fact in reported_facts)))
+    return PrimitiveReport(
+        facts=reported_facts, is_active=candidate.is_active, not_inspected=tuple(dict.fromkeys(skipped_checks))
     )
+
+
+def _inspect_service(
+    request: Look, candidate: Candidate, digester: FileDigester, node_facts: _NodeFacts
+) -> Iterator[ReadinessFact | LocalizedText]:
+    """Yield the facts about a service, and a message for each skipped check. Raises NotChecked, LocalizedError or OSError."""
+    units = query_units((unit_name(candidate.agent),)) if _runs_as_unit(candidate) else ()
+    pids = {pid for unit in units for pid in unit.pids} if candidate.is_active else set()
+    path_finder = follow_service(candidate, units, pids := pids | _cgroup_pids(candidate))
+    pids = list_pids(path_finder, pids) if candidate.is_active else pids
     programs = tuple(_service_programs(path_finder, candidate))
-    service_facts += _agent_facts(candidate)
-    # `no_secret` is the reason why a secret parameter has no value on this node
-    service_facts += (ReadinessFact("secret", candidate.id, candidate.no_secret),) if candidate.no_secret else ()
-    service_facts += _required_binary_facts(candidate)
-    local_files = [path for path in path_finder.paths if file_type(path) == "file" and not is_below(path, disks)]
-    service_facts += packages.package_facts(
+    created_directories = [path for unit in units for path in unit.list_created_directories()]
+    # A test is not skipped for the sake of a file that only lies beside the configuration, so the tests come first.
+    if request.with_agents:
+        yield from _test_results(request, candidate, units, path_finder, programs, created_directories)
+    skipped_paths = (*request.disks, *request.links)
+    trees = add_unnamed_paths(path_finder, units, pids, skipped_paths)
+    if candidate.program:
+        path_finder.add(candidate.program, candidate.agent, is_searched=False)
+    user = units[0].command.user if units else sandboxed_tests.service_user(candidate)
+    yield from unwritable_facts(path_finder.paths, user or "root")
+    path_finder.forget(created_directories)
+    for number, unit in enumerate(units):
+        yield from unit.list_facts(unit.name if number else candidate.agent)
+    file_results = list(_file_results(request, path_finder, digester, node_facts))
+    yield from file_results
+    for directory in trees:
+        if directory in path_finder.paths and not is_below(directory, (tree for tree in trees if tree != directory)):
+            yield from tree_facts(directory, digester, skipped_paths)
+    file_facts = [result for result in file_results if isinstance(result, ReadinessFact)]
+    yield from machine.space_facts(machine.directories_written_by_service(file_facts))
+    yield from _account_facts(request, candidate, units, pids, path_finder, file_facts)
+    yield from _installation_facts(request, candidate, path_finder, programs, node_facts)
+    yield from _network_facts(request, candidate, path_finder, pids, programs, node_facts)
+    yield from _storage_results(request, candidate, units, path_finder)
+    if units and any(socket.pid == 1 for socket in node_facts.sockets):
+        yield from machine.activating_socket_facts(candidate.agent)
+
+
+def _runs_as_unit(candidate: Candidate) -> bool:
+    """Return whether systemd runs a service. An init script hands over to it."""
+    is_init_script = candidate.standard == "lsb" and is_valid_name("systemd", candidate.agent)
+    return candidate.standard == "systemd" or (is_init_script and GuardFiles().has_systemd())
+
+
+def _test_results(
+    request: Look,
+    candidate: Candidate,
+    units: Sequence[Unit],
+    path_finder: ServicePathFinder,
+    programs: Sequence[str],
+    created_directories: Sequence[str],
+) -> Iterator[ReadinessFact | LocalizedText]:
+    libraries: list[str] = []
+    yield from sandboxed_tests.library_facts(request, candidate, programs, libraries)
+    if candidate.standard == "ocf" and candidate.program:
+        yield from sandboxed_tests.validation_facts(request, candidate, path_finder, (*programs, *libraries))
+    places = [path for path, is_mounted in request.disks.items() if not is_mounted]
+    places += (path for path in (*created_directories, *request.links) if not os.path.exists(path))
+    places += [path for path in path_finder.paths if is_below(os.path.realpath(path), places)]
+    for unit in units:
+        yield from sandboxed_tests.unit_test_facts(request, candidate, unit.command, places)
+
+
+def _file_results(
+    request: Look, path_finder: ServicePathFinder, digester: FileDigester, node_facts: _NodeFacts
+) -> Iterator[ReadinessFact | LocalizedText]:
+    disks = tuple(request.disks)
+    if path_finder.is_truncated:
+        yield say("drill.too-many-paths", most=len(path_finder.paths))
+    yield from service_path_facts(path_finder, disks, digester, node_facts.created_mount_points)
+    yield from parent_directory_facts(path_finder, disks, digester)
+    for fact in directory_content_facts(path_finder.paths, disks):
+        yield fact
+        if fact.value == "unknown" and not is_temporary_directory(fact.name):
+            yield say("readiness.unread-directory", path=fact.name)
+
+
+def _account_facts(
+    request: Look,
+    candidate: Candidate,
+    units: Sequence[Unit],
+    pids: set[int],
+    path_finder: ServicePathFinder,
+    file_facts: Sequence[ReadinessFact],
+) -> Iterator[ReadinessFact]:
+    owners = dict.fromkeys(fact.value for fact in file_facts if fact.kind == "owner")
+    users = (
+        *permissions.named_users(candidate.all_parameters, path_finder.texts.values()),
+        *(name for unit in units for name in unit.accounts if name != "root"),
+        *permissions.process_users(pids),
+    )
+    yield from permissions.user_facts(users, owners)
+    if candidate.is_active:  # Only this node sees the files on the cluster's disks.
+        yield from permissions.local_group_facts(users, owners, disk_group_ids(path_finder.paths, request.disks))
+    yield from permissions.limit_facts(users)
+
+
+def _installation_facts(
+    request: Look, candidate: Candidate, path_finder: ServicePathFinder, programs: Sequence[str], node_facts: _NodeFacts
+) -> Iterator[ReadinessFact]:
+    yield from _agent_facts(candidate)
+    if candidate.no_secret:  # the reason why a secret parameter has no value on this node
+        yield ReadinessFact("secret", candidate.id, candidate.no_secret)
+    yield from _required_binary_facts(candidate)
+    local_files = [
+        path for path in path_finder.paths if file_type(path) == "file" and not is_below(path, request.disks)
+    ]
+    yield from packages.package_facts(
         node_facts.packages, local_files, [*programs, *((candidate.program,) if candidate.program else ())]
     )
-    libraries: list[str] = []
-    test_results = list(
-        sandboxed_tests.library_facts(request, candidate, programs if request.with_agents else (), libraries)
-    )
-    texts = [*path_finder.texts.values()]
-    owners = dict.fromkeys(fact.value for fact in service_facts if fact.kind == "owner")
-    users = permissions.named_users(parameters, texts)
-    service_facts += permissions.user_facts(users, owners)
-    if candidate.is_active:  # Only this node sees the files on the cluster's disks.
-        service_facts += permissions.local_group_facts(users, owners, disk_group_ids(path_finder.paths, disks))
-    service_facts += permissions.limit_facts(users)
-    service_facts += permissions.confinement_facts(programs)
-    service_facts += _network_facts(candidate, path_finder, pids, programs, node_facts, texts)
-    service_facts += bound_address_facts(
-        {
-            **path_finder.texts,
-            **{name: f"{name} {value}" for name, value in candidate.parameters.items() if not names_a_secret(name)},
-        },
-        own_addresses(node_facts.nics, request.virtual_ips),
-        request.virtual_ips,
-    )
+    yield from permissions.confinement_facts(programs)
+    yield from machine.kernel_module_facts(candidate.all_parameters)
+    yield from machine.locale_facts(path_finder.texts.values())
+    yield from machine.started_at_boot_facts(programs)
+    yield from node_facts.sysctl_facts
+
+
+def _storage_results(
+    request: Look, candidate: Candidate, units: Sequence[Unit], path_finder: ServicePathFinder
+) -> Iterator[ReadinessFact | LocalizedText]:
+    parameters, disks = candidate.all_parameters, tuple(request.disks)
     if candidate.agent == "Filesystem":
-        test_results += machine.file_system_facts(parameters)
-        service_facts += machine.unmanaged_mount_facts(parameters, candidate.is_active, disks)
+        yield from machine.file_system_facts(parameters)
+        yield from machine.unmanaged_mount_facts(parameters, candidate.is_active, disks)
     if candidate.agent in ("LVM", "LVM-activate"):
-        test_results += machine.volume_group_facts(parameters, candidate.is_active)
-    service_facts += (
-        (*node_facts.firewall_facts, *network.default_route_facts(parameters.get("ip", "")))
-        if candidate.agent in network.ADDRESS_AGENTS
-        else ()
-    )
-    service_facts += machine.kernel_module_facts(parameters)
-    service_facts += machine.locale_facts(texts)
-    service_facts += machine.space_facts(machine.directories_written_by_service(service_facts))
-    service_facts += machine.started_at_boot_facts(programs)
-    service_facts += node_facts.sysctl_facts
-    if candidate.standard in ("systemd", "service"):
-        service_facts += machine.unit_facts(candidate.agent)
-        if any(socket.pid == 1 for socket in node_facts.sockets):
-            service_facts += machine.activating_socket_facts(candidate.agent)
-    elif request.with_agents and candidate.standard == "ocf" and candidate.program:
-        test_results += sandboxed_tests.validation_facts(request, candidate, path_finder, (*programs, *libraries))
-    service_facts += (result for result in test_results if isinstance(result, ReadinessFact))
-    skipped_checks += (result for result in test_results if not isinstance(result, ReadinessFact))
-    # an "on-disk" fact says that the service has files on this cluster-managed file system
-    service_facts += (
-        ReadinessFact("on-disk", disk, "present")
-        for disk in disks
-        if any(path != disk and is_below(path, (disk,)) for path in path_finder.paths)
-    )
+        yield from machine.volume_group_facts(parameters, candidate.is_active)
+    for unit in units:
+        yield from machine.file_system_facts(unit.file_system)
+    for disk in disks:  # An "on-disk" fact says that the service has files on this file system of the cluster.
+        if any(path != disk and is_below(path, (disk,)) for path in path_finder.paths):
+            yield ReadinessFact("on-disk", disk, "present")
     unmounted_disks = [mount_point for mount_point, is_mounted in request.disks.items() if not is_mounted]
     if any(is_below(path, unmounted_disks) and path not in unmounted_disks for path in path_finder.paths):
-        skipped_checks.append(say("drill.on-other-node", places=tuple(unmounted_disks)))
-    return PrimitiveReport(
-        facts=_encodable_facts(
-            fact
-            for fact in service_facts
-            if not is_below(fact.name, node_facts.cluster_links)
-            or (candidate.is_active and fact.kind in ("certificate", "certificate-from"))  # They need no comparison.
-        ),
-        is_active=candidate.is_active,
-        not_inspected=tuple(dict.fromkeys(skipped_checks)),
-    )
+        yield say("drill.on-other-node", places=tuple(unmounted_disks))
 
 
 def _encodable_facts(raw_facts: Iterable[ReadinessFact]) -> tuple[ReadinessFact, ...]:
@@ -294,7 +376,7 @@ def _service_programs(path_finder: ServicePathFinder, candidate: Candidate) -> I
             search_paths = (f"{directory}/{value}" for directory in _PROGRAM_DIRECTORIES)
             if (program := next(filter(os.path.isfile, search_paths), None)) is not None:
                 real_paths[os.path.realpath(program)] = None
-    yield from list(real_paths)[:_PROGRAMS_MAX]
+    yield from list(real_paths)[:_PROGRAMS_MAX]  # The digests and packages of any others are still compared.
 
 
 def _required_binary_facts(candidate: Candidate) -> Iterator[ReadinessFact]:
@@ -322,23 +404,28 @@ def _required_binary_facts(candidate: Candidate) -> Iterator[ReadinessFact]:
 
 
 def _network_facts(
+    request: Look,
     candidate: Candidate,
     path_finder: ServicePathFinder,
-    cgroup_pids: set[int],
+    pids: set[int],
     programs: tuple[str, ...],
     node_facts: _NodeFacts,
-    texts: list[str],
 ) -> Iterator[ReadinessFact]:
-    """Yield the facts about a service's ports, virtual IP and host names."""
-    pids = set(cgroup_pids)
-    if candidate.is_active:
-        for path in path_finder.paths:
-            if path.endswith(".pid") and (match := _PID.match(read_text_file(path) or "")):
-                pids.add(int(match[1]))
-        pids = network.with_descendants(pids)
+    """Yield the facts about a service's ports, addresses and host names."""
     yield from network.port_facts(node_facts.sockets, programs, pids)
     yield from network.address_facts(candidate.agent, candidate.all_parameters, node_facts.nics)
-    yield from network.host_name_facts([*texts, *candidate.parameters.values()])
+    yield from network.host_name_facts([*path_finder.texts.values(), *candidate.parameters.values()])
+    yield from bound_address_facts(
+        {
+            **path_finder.texts,
+            **{name: f"{name} {value}" for name, value in candidate.parameters.items() if not names_a_secret(name)},
+        },
+        own_addresses(node_facts.nics, request.virtual_ips),
+        request.virtual_ips,
+    )
+    if candidate.agent in network.ADDRESS_AGENTS:
+        yield from node_facts.firewall_facts
+        yield from network.default_route_facts(candidate.all_parameters.get("ip", ""))
 
 
 def main() -> int:

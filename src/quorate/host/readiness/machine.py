@@ -1,5 +1,5 @@
-"""Readiness facts about the machine itself: kernel settings and modules, file systems, disks, free space, locales and
-systemd units.
+"""Readiness facts about the machine itself: kernel settings and modules, file systems, disks, free space, locales, and
+what systemd starts outside the cluster.
 
 A `ReadinessFact` is one observation: its kind, the name of the thing, its value ("" if it is missing), and what refers
 to it. The readiness check compares these facts between nodes to find out whether a node could start a service.
@@ -43,13 +43,6 @@ SYSCTL_NAMES = (
     "vm.nr_hugepages",
     "vm.overcommit_memory",
 )
-UNIT_DIRECTORIES = (
-    "/etc/systemd/system",
-    "/run/systemd/system",
-    "/usr/local/lib/systemd/system",
-    "/usr/lib/systemd/system",
-    "/lib/systemd/system",
-)
 _LOCALE = re.compile(r"\b[a-z]{2,3}_[A-Z]{2}(?:\.[\w-]+)?(?:@\w+)?\b")
 _LOW_SPACE_BYTES, _LOW_SPACE_FRACTION = 64 * 1024**2, 0.01
 _LISTEN_PROPERTY = re.compile(r"^Listen=[^/@]\S*:(\d+)(?:%\S+)? \((Stream|Datagram)\)$", re.MULTILINE)
@@ -69,8 +62,8 @@ def file_system_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact |
     fstype, device = parameters.get("fstype", ""), parameters.get("device", "")
     if fstype and fstype not in ("auto", "none", "bind"):
         yield ReadinessFact("module", fstype, "present" if _is_file_system_supported(fstype) else "", "fstype")
-        if os.path.exists(f"/sbin/mount.{fstype}") or os.path.exists(f"/usr/sbin/mount.{fstype}"):
-            yield ReadinessFact("program", f"mount.{fstype}", "present", "fstype")
+        has_helper = os.path.exists(f"/sbin/mount.{fstype}") or os.path.exists(f"/usr/sbin/mount.{fstype}")
+        yield ReadinessFact("program", f"mount.{fstype}", "present" if has_helper else "", "fstype")
     if device := find_device_path(device):
         exists = os.path.exists(device)
         yield ReadinessFact("disk", device, "present" if exists else "", "device")
@@ -209,34 +202,6 @@ def locale_facts(texts: Iterable[str]) -> Iterator[ReadinessFact]:
 
 def _normalize_locale_name(name: str) -> str:
     return name.strip().lower().replace("-", "")
-
-
-def unit_files(name: str) -> tuple[str, ...]:
-    """Return the files of a systemd unit: the effective unit file and its drop-ins."""
-    if "." not in name:
-        name += ".service"
-    template_name = re.sub(r"^([^@]*+@).*(?=\.\w+$)", r"\1", name)
-    main_file = next(
-        (
-            path
-            for candidate in (name, template_name)
-            for directory in UNIT_DIRECTORIES
-            if os.path.lexists(path := f"{directory}/{candidate}")
-        ),
-        None,
-    )
-    drop_ins = [
-        str(path) for directory in UNIT_DIRECTORIES for path in sorted(Path(directory, f"{name}.d").glob("*.conf"))
-    ]
-    return (*((main_file,) if main_file else ()), *dict.fromkeys(drop_ins))
-
-
-def unit_facts(name: str) -> Iterator[ReadinessFact]:
-    files = unit_files(name)
-    if files and os.path.realpath(files[0]) == "/dev/null":
-        yield ReadinessFact("unit", name, "masked")
-    else:
-        yield ReadinessFact("unit", name, "present" if files else "")
 
 
 def activating_socket_facts(name: str) -> Iterator[ReadinessFact]:

@@ -90,12 +90,12 @@ def port_facts(
     service_programs = () if pids else [program for program in programs if not _INTERPRETERS.search(program)]
     for listener in listeners:
         name = f"{listener.protocol} {listener.address} {listener.port}"
-        if listener.pid in pids or _executable_of(listener.pid) in service_programs:
+        if listener.pid in pids or executable_of(listener.pid) in service_programs:
             yield ReadinessFact("serves", name, listener.program)
         yield ReadinessFact("taken", name, listener.program or "?")
 
 
-def _executable_of(pid: int) -> str:
+def executable_of(pid: int) -> str:
     try:
         return os.path.realpath(f"/proc/{pid}/exe") if pid else ""
     except OSError:
@@ -112,7 +112,7 @@ def process_command_lines(pids: Iterable[int]) -> dict[str, str]:
             command_line = Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
         except OSError:
             continue
-        command_lines[f"process {pid}"] = f"{_executable_of(pid)} {command_line}"
+        command_lines[f"process {pid}"] = f"{executable_of(pid)} {command_line}"
     return command_lines
 
 

@@ -17,8 +17,7 @@ import msgspec
 from quorate.base.checks.programs import output
 from quorate.model.readiness import ReadinessFact
 
-_PATHS_PER_QUERY_MAX = 1000
-_CHECKED_MAX = 12  # packages that are verified, and paths that are looked up with rpm
+_CHECKED_MAX = 12  # packages that are verified, and paths that are looked up with rpm. Digests cover the other files.
 _DEPENDENCY_DEPTH_MAX = 4
 _IGNORED_DIRECTORIES = (
     "/usr/share/doc",
@@ -79,7 +78,7 @@ def owning_packages(paths: Iterable[str]) -> dict[str, str]:
     if not shutil.which("dpkg-query"):
         return _owners_by_rpm(paths)
     aliases: dict[str, str] = {}
-    for path in list(paths)[:_PATHS_PER_QUERY_MAX]:
+    for path in paths:
         real_path = os.path.realpath(path)
         for alias in (
             path,
@@ -97,6 +96,14 @@ def owning_packages(paths: Iterable[str]) -> dict[str, str]:
         if path in aliases and not names.startswith("diversion"):
             owner_by_path.setdefault(aliases[path], names.split(",")[0].split(":")[0])
     return owner_by_path
+
+
+def list_configuration(files: Iterable[str]) -> list[str]:
+    """Return what the packages of these files have installed in /etc."""
+    if not (names := sorted(set(owning_packages(files).values()))):
+        return []
+    argv = ["dpkg-query", "-L", *names] if shutil.which("dpkg-query") else ["rpm", "-ql", *names]
+    return [line for line in output(argv).splitlines() if line.startswith("/etc/")]
 
 
 def _owners_by_rpm(paths: Iterable[str]) -> dict[str, str]:

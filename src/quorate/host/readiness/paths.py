@@ -1,9 +1,6 @@
-"""Finds the files and directories that a service needs, and collects readiness facts about them.
+"""Finds the files and directories that a service names, directly or through its other files.
 
-A `ReadinessFact` is one observation: its kind, the path, its value, and the parameter or file that names the path. The
-facts here are each path's type, mode and owner, and a digest of its text. The digest leaves out comments, secrets and
-node-specific names. The readiness check compares the facts between nodes to find out whether a node could start the
-service.
+`file_facts` describes them, and `service_paths` adds those that a service reads without naming them.
 """
 
 from __future__ import annotations
@@ -16,24 +13,25 @@ import pwd
 import re
 import stat
 from collections import deque
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cache
 from itertools import islice
 from pathlib import PurePath
 
 import msgspec
 
-from quorate.core.readiness.node_names import shared_networks
-from quorate.model.encoding.blake2 import blake2b
-from quorate.model.readiness import PATHS_MAX, ReadinessFact
-from quorate.model.secrets import names_a_secret
+from quorate.base import unit_guards
+from quorate.model.readiness import PATHS_MAX
 
-DEPTH_MAX = 5
+DEPTH_MAX = 12
 FILE_BYTES_MAX = 1024 * 1024
-DIRECTORY_ENTRIES_MAX = 100
-_WORDS_MAX = 20_000  # per file
-_SEARCHED_ENTRIES_MAX = 2000  # per directory that is searched for a file
-_IGNORED_DIRECTORIES = ("/proc", "/sys", "/dev", "/tmp", "/var/tmp")
+DIRECTORY_ENTRIES_MAX = 1000
+SEARCHED_ENTRIES_MAX = 2000  # per directory that is searched for a file
+_IGNORED_DIRECTORIES = ("/proc", "/sys", "/dev", "/tmp", "/var/tmp", str(unit_guards.LINKS), str(unit_guards.STORE))
+# All programs of a machine share these, so only the files that a service names in them count.
+_SHARED_DIRECTORY = re.compile(
+    r"/etc/(?:(?:ssl|pki|letsencrypt|systemd)(?:/.*)?|default|sysconfig|init\.d|alternatives|pam\.d)"
+)
 # files here are listed, but not searched for further paths
 _UNSEARCHED_DIRECTORIES = (
     "/usr",
@@ -49,13 +47,19 @@ _UNSEARCHED_DIRECTORIES = (
 )
 _LOG_SUFFIXES = (".log", ".err")
 # The copies that editors, administrators and package managers leave beside a configuration file.
-_BACKUP_SUFFIX = re.compile(r"(?:~|\.(?:bak|backup|old|orig|save|sw[op]|(?:dpkg|ucf)-[a-z]+|rpm(?:new|orig|save)))$")
+_UNUSED_NAME = re.compile(
+    r"(?:~|\.(?:bak|backup|old|orig|save|sw[op]|(?:dpkg|ucf)-[a-z]+|rpm(?:new|orig|save)|disabled|off|example|sample|md)"
+    r"|\.(?:conf|cnf|cfg|cf|ini)[._-](?:bak|old|orig|\d)[\w.-]*|^README.*)$"
+)
+# Relative names in a service's other files begin at such a directory.
+_BASE_DIRECTIVE = re.compile(r"""^\s*(?:crt-base|ca-base|directory|ServerRoot)\s+["']?(/[^\s"';]+)""", re.MULTILINE)
+_COMPILED_TABLE = re.compile(r"\b(hash|btree|cdb|lmdb):(/[^\s,]+)")  # Source: Postfix's DATABASE_README
 _ABSOLUTE_PATH = re.compile(r"""(?<![\w./}$)*-])/[^\s"'`<>|;,(){}\[\]\\]*""")
 _RELATIVE_PATH = re.compile(r"""(?<![\w./$\\{*-])[\w*][\w.+@*?-]*(?:/[\w.+@*?-]+)*""")
 _ASSIGNMENT = re.compile(r"""^\s*(?:export\s+|Define\s+)?([A-Za-z_]\w*)(?:=|\s+)["']?([^\s"'$]+)""", re.MULTILINE)
 _VARIABLE = re.compile(r"\$\{?([A-Za-z_]\w*)\}?")
 _COMMENT = re.compile(r"^\s*(?:[#;].*|//.*)$", re.MULTILINE)
-_PEM = re.compile(r"-----BEGIN [A-Z ]+-----(?:(?!-----BEGIN ).)*?-----END [A-Z ]+-----", re.DOTALL)
+PEM_BLOCK = re.compile(r"-----BEGIN [A-Z0-9 ]+-----(?:(?!-----BEGIN ).)*?-----END [A-Z0-9 ]+-----", re.DOTALL)
 
 
 class PathOrigin(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,6 +67,7 @@ class PathOrigin(msgspec.Struct, frozen=True, kw_only=True):
 
     named_by: str  # the parameter or file that names it
     depth: int = 0  # 0 if a parameter names it
+    is_optional: bool = False  # The service may start without it.
 
 
 def is_below(path: str, directories: Iterable[str]) -> bool:
@@ -83,6 +88,23 @@ def read_text_file(path: str) -> str | None:
     return data.decode(errors="replace")
 
 
+def is_unused_name(name: str) -> bool:
+    """Return whether a name is that of a backup copy, an example or the like."""
+    return _UNUSED_NAME.search(name) is not None
+
+
+def is_shared_directory(path: str) -> bool:
+    return _SHARED_DIRECTORY.fullmatch(path) is not None
+
+
+def list_matches(pattern: str) -> list[str]:
+    """Return what a glob pattern matches. A pattern that ends with a slash stands for the files in use in a directory."""
+    if not pattern.endswith("/"):
+        return sorted(glob.glob(pattern))
+    paths = glob.glob(f"{glob.escape(pattern)}*")
+    return sorted(path for path in paths if not is_unused_name(os.path.basename(path)) and not os.path.isdir(path))
+
+
 class ServicePathFinder:
     """Finds the files that a service needs, without any knowledge of the service.
 
@@ -94,9 +116,10 @@ class ServicePathFinder:
     def __init__(self) -> None:
         self.paths: dict[str, PathOrigin] = {}  # in the order of discovery
         self.texts: dict[str, str] = {}  # the content of the files that were read
-        self.patterns: dict[str, list[str]] = {}  # the matches of each glob pattern
+        self.patterns: dict[str, None] = {}  # for `list_matches`
         self.is_truncated = False
         self._variables: dict[str, str] = {}
+        self._base_directories: dict[str, None] = {}
         self._pattern_directories: set[str] = set()  # The directories that only a pattern has named so far.
         # text, its origin, base directories, depth
         self._queue: deque[tuple[str, str, tuple[str, ...], int]] = deque()
@@ -109,10 +132,29 @@ class ServicePathFinder:
         for path in files:
             self._add_path(path, path, (), 0)
         self._process_queue()
-        texts_with_variables = [(path, text) for path, text in self.texts.items() if _VARIABLE.search(text)]
-        for path, text in texts_with_variables:  # a variable may be set in a file that was read later
-            self._queue.append((text, path, (os.path.dirname(path),), self.paths[path].depth + 1))
+        for path, text in list(self.texts.items()):  # A variable or a base may be set in a file that was read later.
+            if self._base_directories or _VARIABLE.search(text):
+                directories = (os.path.dirname(path), *self._base_directories)
+                self._queue.append((text, path, directories, self.paths[path].depth + 1))
         self._process_queue()
+
+    def add_variables(self, variables: Mapping[str, str]) -> None:
+        self._variables |= variables
+
+    def add(self, path: str, named_by: str, *, is_optional: bool = False, is_searched: bool = True) -> None:
+        """Add a path that is known in another way, and with `is_searched` also what it names."""
+        if path in self.paths:
+            return
+        self._add_path(path, named_by, (), 1, is_searched=is_searched)
+        if is_optional and path in self.paths:
+            self.paths[path] = msgspec.structs.replace(self.paths[path], is_optional=True)
+        self._process_queue()
+
+    def forget(self, directories: Collection[str]) -> None:
+        """Drop these directories and all that is in them."""
+        for path in [path for path in self.paths if is_below(path, directories)]:
+            del self.paths[path]
+            self.texts.pop(path, None)
 
     def _process_queue(self) -> None:
         while self._queue:
@@ -127,12 +169,12 @@ class ServicePathFinder:
             if path.startswith("//") or len(path) < 2 or "$" in path or "%" in path:
                 continue
             yield from self._expand_glob(os.path.normpath(path))
+        for kind, source in _COMPILED_TABLE.findall(text):
+            yield f"{source}.{kind if kind in ('cdb', 'lmdb') else 'db'}"
         if not directories:
             return
         words = dict.fromkeys(match[0].rstrip(".") for match in _RELATIVE_PATH.finditer(text))
-        for number, word in enumerate(words):
-            if number >= _WORDS_MAX:
-                return
+        for word in words:
             if len(word) < 3 or word.strip("*?.") == "":
                 continue
             for directory in directories:
@@ -150,22 +192,26 @@ class ServicePathFinder:
                 self.paths.pop(path, None)
             yield path
             return
-        matches = sorted(glob.glob(path))
+        matches = list_matches(path)
         if len(matches) <= DIRECTORY_ENTRIES_MAX and len(self.patterns) < PATHS_MAX:
-            self.patterns[path] = matches
+            self.patterns[path] = None
             if os.path.dirname(path) not in self.paths:
                 self._pattern_directories.add(os.path.dirname(path))
+        elif is_below(path, ("/etc",)):
+            self.is_truncated = True
         yield os.path.dirname(re.split(r"[*?]", path, maxsplit=1)[0] + "x")
         yield from matches[:DIRECTORY_ENTRIES_MAX]
 
-    def _add_path(self, path: str, named_by: str, directories: tuple[str, ...], depth: int) -> None:
-        if path == "/" or path in self.paths or is_below(path, _IGNORED_DIRECTORIES):
+    def _add_path(
+        self, path: str, named_by: str, directories: tuple[str, ...], depth: int, *, is_searched: bool = True
+    ) -> None:
+        if path == "/" or "\0" in path or path in self.paths or is_below(path, _IGNORED_DIRECTORIES):
             return
-        if len(self.paths) >= PATHS_MAX:
+        if len(self.paths) >= PATHS_MAX or depth > DEPTH_MAX:
             self.is_truncated = True
             return
         self.paths[path] = PathOrigin(named_by=named_by, depth=depth)
-        if depth >= DEPTH_MAX or is_below(path, _UNSEARCHED_DIRECTORIES):
+        if not is_searched:
             return
         if os.path.isdir(path):
             self._add_directory(path, directories, depth)
@@ -176,34 +222,30 @@ class ServicePathFinder:
         self.texts[path] = stripped_text
         for match in _ASSIGNMENT.finditer(stripped_text):
             self._variables.setdefault(match[1], match[2])
+        self._base_directories |= dict.fromkeys(_BASE_DIRECTIVE.findall(stripped_text))
         parent = os.path.dirname(path)
         self._queue.append((stripped_text, path, tuple(dict.fromkeys((parent, *directories)))[:3], depth + 1))
 
     def _add_directory(self, path: str, directories: tuple[str, ...], depth: int) -> None:
         """Add the entries of a configuration directory below /etc, unless a pattern says which of them are read."""
-        if not path.startswith("/etc/") or path in self._pattern_directories:
+        if not path.startswith("/etc/") or path in self._pattern_directories or is_shared_directory(path):
+            return
+        if path in self._base_directories:
             return
         try:
             names = sorted(os.listdir(path))
         except OSError:
+            self.is_truncated = True
             return
-        if len(names) > DIRECTORY_ENTRIES_MAX:
-            return
-        for name in names:
+        self.is_truncated |= len(names) > DIRECTORY_ENTRIES_MAX
+        self.patterns[f"{path}/"] = None
+        for name in names[:DIRECTORY_ENTRIES_MAX]:
             entry_path = os.path.join(path, name)
-            if _BACKUP_SUFFIX.search(name) or (depth and os.path.isdir(entry_path)):
+            if is_unused_name(name) or (depth and os.path.isdir(entry_path)):
                 continue
             self._add_path(entry_path, path, directories, depth + 1)
 
 
-_LINES_MAX = 5000
-_CERTIFICATES_MAX = 8  # per file; a file with more is a CA bundle
-_NODE_SPECIFIC_LINE = re.compile(r"^\W*(?:server|node|broker)[-_. ]?id\b|^\W*report[-_]host\b", re.IGNORECASE)
-_URL_CREDENTIALS = re.compile(r"://[^/@\s]*@")
-_NAME = re.compile(r"[\w.-]+")
-# The name of the setting in a line. It ends before a number, so that `server.1` and `server.2` are one setting.
-_SETTING = re.compile(r"\W*(?:(?:export|set|define|environment)\W+)?([a-z_.-]*)", re.IGNORECASE)
-_CERTIFICATE_MARKER = b"-----BEGIN CERTIFICATE-----"
 _FILE_TYPES = (
     (stat.S_ISREG, "file"),
     (stat.S_ISDIR, "folder"),
@@ -241,7 +283,7 @@ def file_type(path: str) -> str:
 
 def disk_group_ids(paths: Iterable[str], cluster_mount_points: Iterable[str]) -> set[int]:
     """Return the groups of those paths that lead to a cluster's file system, of their parents there, and of their
-    contents. Of the contents, only the `_SEARCHED_ENTRIES_MAX` entries nearest to the top count.
+    contents. Of the contents, only the `SEARCHED_ENTRIES_MAX` entries nearest to the top count.
     """
     mount_points = [os.path.realpath(mount_point) for mount_point in cluster_mount_points]
     disk_paths = [path for path in dict.fromkeys(map(os.path.realpath, paths)) if is_below(path, mount_points)]
@@ -251,7 +293,7 @@ def disk_group_ids(paths: Iterable[str], cluster_mount_points: Iterable[str]) ->
         if is_below(parent, mount_points):
             with contextlib.suppress(OSError):
                 gids.add(os.stat(parent).st_gid)
-    pending_paths, remaining_count = deque(disk_paths), _SEARCHED_ENTRIES_MAX
+    pending_paths, remaining_count = deque(disk_paths), SEARCHED_ENTRIES_MAX
     while pending_paths:
         with contextlib.suppress(OSError):
             status = os.lstat(path := pending_paths.popleft())
@@ -264,254 +306,8 @@ def disk_group_ids(paths: Iterable[str], cluster_mount_points: Iterable[str]) ->
     return gids
 
 
-class FileDigester:
-    """Computes salted digests with which nodes compare files.
-
-    `node_specific_words` are this node's names and addresses, which naturally differ between nodes. `peer_words` are
-    those of the other nodes.
-    """
-
-    def __init__(self, salt: bytes, node_specific_words: Sequence[str], peer_words: Collection[str] = ()) -> None:
-        self._salt = salt[:64]
-        self._peer_words = frozenset(peer_words)
-        self._networks = shared_networks(node_specific_words, peer_words)
-        self._any_node_pattern = _node_word_pattern({*node_specific_words, *peer_words})
-        names = sorted({word for word in node_specific_words if len(word) > 1}, key=lambda word: (-len(word), word))
-        self._node_specific_pattern = (
-            re.compile("|".join(rf"(?<![\w.:]){re.escape(word)}(?![\w:]|\.\w)" for word in names)) if names else None
-        )
-
-    def _normalized_lines(self, text: str) -> Iterator[tuple[int, str]]:
-        """Yield (line number, normalized line) for the lines that are compared, without secrets."""
-        for number, line in enumerate(text.splitlines()[:_LINES_MAX], 1):
-            normalized_line = " ".join(line.split())
-            if (
-                not normalized_line
-                or normalized_line[0] in "#;"
-                or normalized_line.startswith("//")
-                or _NODE_SPECIFIC_LINE.match(normalized_line)
-            ):
-                continue
-            normalized_line = _URL_CREDENTIALS.sub("://@", normalized_line)
-            secret = next((match for match in _NAME.finditer(normalized_line) if names_a_secret(match[0])), None)
-            if secret is not None:
-                normalized_line = normalized_line[: secret.end()]
-            yield number, normalized_line
-
-    def is_node_specific(self, name: str) -> bool:
-        """Return whether `name` contains the name or an address of a node."""
-        return self._node_specific_pattern is not None and any(
-            map(self._node_specific_pattern.search, (name, *re.split(r"[./_]", name)))
-        )
-
-    def _digest(self, text: str, size: int) -> str:
-        return blake2b(text.encode(), size, self._salt).hex()
-
-    def digest(self, text: str) -> str:
-        """Return the digest of a whole file. If the nodes agree on it, they do not compare its lines."""
-        normalized_text = "\n".join(line for _, line in self._normalized_lines(text))
-        if self._node_specific_pattern is not None:
-            normalized_text = self._node_specific_pattern.sub("(own)", normalized_text)
-        return self._digest(normalized_text, 16)
-
-    def line_digests(self, text: str) -> str:
-        """Return `NUMBER:DIGEST` for each compared line, so that the first differing line can be found.
-
-        A setting that names this node must name the other node there, and one that names a peer must name a peer. In a
-        setting that names both, such as a list of members, it counts only how many names and addresses there are, and
-        where they stand. An address must be in the same network on both nodes.
-        """
-        lines = dict(self._normalized_lines(text))
-        words_by_setting: dict[str, set[str]] = {}
-        for line in lines.values():
-            words_by_setting.setdefault(self._setting(line), set()).update(self._any_node_pattern.findall(line))
-        roles = {setting: self._role(words) for setting, words in words_by_setting.items()}
-        return " ".join(
-            f"{number}:{self._digest(self._with_role(line, roles[self._setting(line)]), 4)}"
-            for number, line in lines.items()
-        )
-
-    def _setting(self, line: str) -> str:
-        match = _SETTING.match(self._any_node_pattern.sub("0", line))
-        return match[1] if match else ""
-
-    def _role(self, words: set[str]) -> str:
-        """Return whom a setting names with these names and addresses."""
-        if words.isdisjoint(self._peer_words):
-            return "own"
-        return f"peer, one of {len(words)}" if words <= self._peer_words else f"member, one of {len(words)}"
-
-    def _with_role(self, line: str, role: str) -> str:
-        return self._any_node_pattern.sub(lambda match: f"({role}){self._networks.get(match[0], '')}", line)
-
-
-def _node_word_pattern(words: Iterable[str]) -> re.Pattern[str]:
-    """Return a pattern that finds these names and addresses, also before a domain or a port."""
-    alternatives = (
-        rf"(?<![\w.:]){re.escape(word)}(?![\w:])" if ":" in word else rf"(?<![\w.]){re.escape(word)}(?!\w|\.\d)"
-        for word in sorted(words, key=lambda word: (-len(word), word))
-        if len(word) > 1
-    )
-    return re.compile("|".join(alternatives) or "(?!)")
-
-
-def path_facts(
-    path: str,
-    named_by: str,
-    digester: FileDigester,
-    cluster_mount_points: Sequence[str] = (),
-    *,
-    digest_per_line: bool = False,
-) -> Iterator[ReadinessFact]:
-    """Yield the facts about one path. A "leads-to-disk" fact names the cluster's file system to which a link leads."""
-    real_path = os.path.realpath(path)
-    for mount_point in sorted(cluster_mount_points):
-        if is_below(real_path, (os.path.realpath(mount_point),)):
-            yield ReadinessFact("leads-to-disk", path, mount_point, named_by)
-            break
-    kind = file_type(path)
-    yield ReadinessFact("path", path, kind, named_by)
-    if not kind:
-        return
-    status = os.stat(path)
-    yield ReadinessFact("mode", path, f"{stat.S_IMODE(status.st_mode):04o}", named_by)
-    yield ReadinessFact("owner", path, f"{user_name(status.st_uid)}:{group_name(status.st_gid)}", named_by)
-    if kind != "file" or is_below(path, ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/var", "/run", "/boot")):
-        return
-    text = read_text_file(path)
-    if text is None:
-        return
-    if "-----BEGIN " in text:
-        yield from _pem_facts(path, text, named_by, digester)
-    else:
-        yield ReadinessFact(
-            "lines" if digest_per_line else "content",
-            path,
-            digester.line_digests(text) if digest_per_line else digester.digest(text),
-            named_by,
-        )
-
-
-def _pem_facts(path: str, text: str, named_by: str, digester: FileDigester) -> Iterator[ReadinessFact]:
-    """Yield the facts about a PEM file.
-
-    Keys and certificates differ between nodes, so their content is not compared. A certificate must be valid, and must
-    cover the names that clients use.
-    """
-    if "PRIVATE KEY" in text:
-        yield ReadinessFact("key", path, "present", named_by)
-    if 0 < text.count(_CERTIFICATE_MARKER.decode()) <= _CERTIFICATES_MAX:
-        from cryptography import x509  # a large library
-
-        try:
-            certificates = x509.load_pem_x509_certificates(text.encode())
-            not_after = min(int(certificate.not_valid_after_utc.timestamp()) for certificate in certificates)
-            not_before = max(int(certificate.not_valid_before_utc.timestamp()) for certificate in certificates)
-            alternative_names = [
-                extension.value
-                for extension in certificates[0].extensions
-                if isinstance(extension.value, x509.SubjectAlternativeName)
-            ]
-        except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
-            yield ReadinessFact("certificate", path, "damaged", named_by)
-        else:
-            yield ReadinessFact("certificate", path, str(not_after), named_by)
-            # the start of the validity period; the "certificate" fact has its end
-            yield ReadinessFact("certificate-from", path, str(not_before), named_by)
-            names = {name.lower() for entry in alternative_names for name in entry.get_values_for_type(x509.DNSName)}
-            yield ReadinessFact(
-                "certificate-for",  # the DNS names that it covers
-                path,
-                " ".join(sorted(name for name in names if not digester.is_node_specific(name))),
-                named_by,
-            )
-
-
-def directory_content_facts(paths: Iterable[str], cluster_mount_points: Sequence[str]) -> Iterator[ReadinessFact]:
-    """Yield for each directory outside /etc whether there is a file in or below it.
-
-    The cluster's file systems are skipped, also if a symbolic link leads there, because their files move with the service.
-    """
-    mount_points = [os.path.realpath(mount_point) for mount_point in cluster_mount_points]
-    for path in paths:
-        real_path = os.path.realpath(path)
-        if os.path.isdir(path) and not is_below(real_path, ("/etc", *mount_points)):
-            has_files = _has_files(real_path, mount_points)
-            yield ReadinessFact("has-files", path, "unknown" if has_files is None else "yes" if has_files else "no")
-
-
-def _has_files(directory: str, skipped_directories: Sequence[str]) -> bool | None:
-    """Return whether a directory tree has anything but directories, or None if it is unreadable or too large."""
-    pending_directories, entry_count = [directory], 0
-    while pending_directories:
-        try:
-            with os.scandir(pending_directories.pop()) as entries:
-                for entry in entries:
-                    entry_count += 1
-                    if entry_count > _SEARCHED_ENTRIES_MAX:
-                        return None
-                    if not entry.is_dir(follow_symlinks=False):
-                        return True
-                    if entry.path not in skipped_directories:
-                        pending_directories.append(entry.path)
-        except OSError:
-            return None
-    return False
-
-
 def configuration_text(path: str) -> str | None:
     """Return the text of a file without its comments and keys, or None if it is not a configuration file."""
-    text = None if is_below(path, _UNSEARCHED_DIRECTORIES) or path.endswith(_LOG_SUFFIXES) else read_text_file(path)
-    return None if text is None else _COMMENT.sub("", _PEM.sub("", text))
-
-
-def service_path_facts(
-    path_finder: ServicePathFinder,
-    cluster_mount_points: Sequence[str],
-    digester: FileDigester,
-    created_mount_points: Collection[str],
-) -> Iterator[ReadinessFact]:
-    """Yield the facts about all paths that a service needs.
-
-    The content of the cluster's file systems moves with the service, so it is skipped. `created_mount_points` are those
-    that their agent creates if nothing is in the way.
-    """
-    for path, origin in path_finder.paths.items():
-        if path in cluster_mount_points:
-            is_created = path in created_mount_points and _can_create_directory(path)
-            yield ReadinessFact("mount-point", path, "folder" if is_created else file_type(path), origin.named_by)
-        elif not is_below(path, cluster_mount_points):
-            yield from path_facts(path, origin.named_by, digester, cluster_mount_points)
-    for pattern, matches in path_finder.patterns.items():
-        if is_below(pattern, ("/etc",)) and not is_below(pattern, cluster_mount_points):
-            yield ReadinessFact(
-                "pattern", pattern, "\n".join(match for match in matches if not digester.is_node_specific(match))
-            )
-
-
-def _can_create_directory(path: str) -> bool:
-    while not os.path.lexists(path):
-        path = os.path.dirname(path)
-    return os.path.isdir(path) and os.access(path, os.W_OK)
-
-
-def parent_directory_facts(
-    path_finder: ServicePathFinder, cluster_mount_points: Sequence[str], digester: FileDigester
-) -> Iterator[ReadinessFact]:
-    """Yield the facts about the parent directories of a service's files.
-
-    For a file that the service creates, its directory must exist. For an existing file, every directory on its path
-    must grant access.
-    """
-    visited_paths = set(path_finder.paths)
-    for path, origin in path_finder.paths.items():
-        if not is_below(path, ("/etc", "/var", "/srv", "/opt", "/home")) or is_below(path, cluster_mount_points):
-            continue
-        parent = os.path.dirname(path)
-        while parent.count("/") >= 2:
-            if parent not in visited_paths:
-                visited_paths.add(parent)
-                yield from path_facts(parent, origin.named_by, digester, cluster_mount_points)
-            if not file_type(path):
-                break
-            parent = os.path.dirname(parent)
+    is_skipped = is_below(path, _UNSEARCHED_DIRECTORIES) and not is_below(path, ("/usr/local",))
+    text = None if is_skipped or path.endswith(_LOG_SUFFIXES) else read_text_file(path)
+    return None if text is None else _COMMENT.sub("", PEM_BLOCK.sub("", text))

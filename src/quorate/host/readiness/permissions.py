@@ -29,8 +29,8 @@ PAM_LIMITS_PATHS = ("/etc/security/limits.conf", "/etc/security/limits.d")
 _RULE_COUNTERS = re.compile(
     r"(?:(?<!\s)\s++)?counter packets \d+ bytes \d+|\[\d+:\d+\]\s*|(?:(?<!\s)\s++)?# handle \d+"
 )
-_RULES_MAX = 500
 # fail2ban adds its rules at the first ban, so they soon differ between nodes. They block only the banned clients.
+_CHAIN_TARGET = re.compile(r"\b(?:jump|goto) ([\w.-]+)")
 _FAIL2BAN_CHAIN = re.compile(r"\b(?:chain|jump|-j) f2b-")
 
 
@@ -46,23 +46,28 @@ def firewall_facts() -> Iterator[ReadinessFact]:
     else:
         return
     rules = [rule for rule in rules if not _FAIL2BAN_CHAIN.search(rule)]
-    yield ReadinessFact("firewall", "input", "\n".join(rules[:_RULES_MAX]))
+    yield ReadinessFact("firewall", "input", "\n".join(rules))
 
 
 def _nftables_input_rules(text: str) -> Iterator[str]:
-    """Yield the rules of all chains that are attached to the input hook, except those of fail2ban."""
+    """Yield the rules of all chains that are attached to the input hook or that those lead to, except fail2ban's."""
+    chains: list[tuple[str, list[str]]] = []
     chain: list[str] = []
-    is_fail2ban = False
     for line in text.splitlines():
         rule_text = _RULE_COUNTERS.sub("", line).strip()
         if rule_text.startswith("chain "):
-            chain, is_fail2ban = [], _FAIL2BAN_CHAIN.match(rule_text) is not None
+            chains.append((rule_text.split()[1], chain := []))
         elif rule_text == "}":
-            if not is_fail2ban and any("hook input" in rule for rule in chain):
-                yield from chain
             chain = []
         elif rule_text:
             chain.append(rule_text)
+    chains = [(name, rules) for name, rules in chains if not name.startswith("f2b-")]
+    pending = [rules for _, rules in chains if any("hook input" in rule for rule in rules)]
+    while pending:
+        yield from (rules := pending.pop(0))
+        targets = {target for rule in rules for target in _CHAIN_TARGET.findall(rule)}
+        pending += [rules for name, rules in chains if name in targets]
+        chains = [(name, rules) for name, rules in chains if name not in targets]
 
 
 def confinement_facts(programs: Iterable[str]) -> Iterator[ReadinessFact]:
@@ -102,6 +107,8 @@ _USER_DIRECTIVE = re.compile(
 )
 _NAME = re.compile(r"[A-Za-z_][\w.-]*\$?")
 _IGNORED_NAMES = ("root", "nobody", "nogroup")
+_PROCESS_UID = re.compile(r"^Uid:\s+(\d+)", re.MULTILINE)
+_DYNAMIC_UIDS = range(61184, 65520)  # Source: systemd.exec(5), `DynamicUser=`
 _DAY_SECONDS = 86_400
 
 
@@ -114,6 +121,16 @@ def named_users(parameters: Mapping[str, str], texts: Iterable[str]) -> tuple[st
     ]
     for text in texts:
         names += [name for match in _USER_DIRECTIVE.finditer(text) for name in match.groups() if name]
+    return tuple(dict.fromkeys(name for name in names if name not in _IGNORED_NAMES))
+
+
+def process_users(pids: Iterable[int]) -> tuple[str, ...]:
+    """Return the users that a service's processes run as, except those that systemd makes up for one run."""
+    names = []
+    for pid in sorted(pids):
+        if match := _PROCESS_UID.search(read_text_or_empty(f"/proc/{pid}/status")):
+            with contextlib.suppress(KeyError):  # A process needs no account.
+                names += [] if int(match[1]) in _DYNAMIC_UIDS else [pwd.getpwuid(int(match[1])).pw_name]
     return tuple(dict.fromkeys(name for name in names if name not in _IGNORED_NAMES))
 
 

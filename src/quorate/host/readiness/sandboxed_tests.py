@@ -13,18 +13,21 @@ from __future__ import annotations
 import os
 import re
 import shutil
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from functools import partial
 from pathlib import Path
 
 import msgspec
 
-from quorate.base.checks.programs import NotChecked, ProgramResult, Sandbox, run
+from quorate.base.checks.programs import DEFAULT_PATH, NotChecked, ProgramResult, Sandbox, run
 from quorate.model.masking.agent_output import mask_agent_output
 from quorate.model.readiness import Candidate, Look, ReadinessFact
-from quorate.model.sentences import LocalizedText, Sentence
+from quorate.model.secrets import names_a_secret
+from quorate.model.sentences import LocalizedText, Sentence, say
 
 from .loaded import is_program, loaded_paths, parameter_paths
 from .paths import ServicePathFinder
+from .unit_commands import UnitCommand, build_program_test, list_tested_files
 
 # The services' own configuration tests, such as `nginx -t`. They find errors that the agents do not check for.
 
@@ -214,6 +217,7 @@ _AGENTS_NEEDING_NETWORK = (
 )  # fmt: skip
 _EXIT_REASON = re.compile(r"ocf-exit-reason:\s*(.*)")
 _LOG_PREFIX = re.compile(r"^\S*\d{4}[-/]\d\d[-/]\d\d\S*\s+(?:[\d:.]+\s+)?|\[\w+\]\s+\d+#\d+:\s*|\(\w+\)\[\d+\]:?\s*")
+_UNRESOLVED_NAME = re.compile(r"host not found|could not resolve|failed to resolve", re.IGNORECASE)
 _REASON_CHARACTERS_MAX = 300
 
 
@@ -247,6 +251,42 @@ def validation_facts(
         )
     except NotChecked as refusal:
         yield refusal.reason
+
+
+def unit_test_facts(
+    request: Look, candidate: Candidate, command: UnitCommand, later_paths: Collection[str]
+) -> Iterator[ReadinessFact | LocalizedText]:
+    """Run the test of a unit's program, if it has a known one, and yield its result or why there is none.
+
+    `later_paths` appear only when the service starts on this node, so a test that misses one of them proves nothing.
+    """
+    if (argv := build_program_test(command.argv)) is None or not os.path.exists(argv[0]):
+        return
+    sandbox = Sandbox(user=command.user, held_mounts=tuple(request.disks))
+    environ = {"PATH": DEFAULT_PATH, "LC_ALL": "C", **command.environment}
+    try:
+        test = partial(
+            run,
+            argv,
+            loads=loaded_paths({}, ServicePathFinder(), list_tested_files(argv)),
+            environ=environ,
+            seconds=CHECK_TIMEOUT_SECONDS,
+        )
+        result = test(sandbox=sandbox)
+        if result.code and _UNRESOLVED_NAME.search(result.out):  # A server resolves the names of its back ends.
+            result = test(sandbox=msgspec.structs.replace(sandbox, has_own_network=False))
+    except NotChecked as refusal:
+        yield refusal.reason
+        return
+    secrets = (*candidate.secrets, *(value for name, value in environ.items() if names_a_secret(name)))
+    if result.code is None:
+        yield say("readiness.slow-query", program=argv[0], seconds=CHECK_TIMEOUT_SECONDS)
+    elif result.code and (paths := tuple(path for path in later_paths if path in result.out)):
+        yield say("drill.on-other-node", places=paths)
+    else:
+        yield ReadinessFact(
+            "test-says", " ".join(argv), _format_result(result.code, mask_agent_output(result.out, secrets))
+        )
 
 
 def validate_parameters(request: Look, candidate: Candidate, seconds: float) -> ProgramResult:

@@ -12,6 +12,7 @@ import re
 import string
 from collections.abc import Mapping
 from typing import NamedTuple
+from urllib.parse import unquote
 
 DLM_UNIT = "dlm.service"
 _FIXED_UNITS: Mapping[str, tuple[str, ...]] = {
@@ -122,6 +123,14 @@ def list_mount_units(directory: str) -> tuple[str, ...]:
     name = "".join(chr(byte) if byte in _UNESCAPED else f"\\x{byte:02x}" for byte in path.encode()).replace("/", "-")
     name = f"\\x2e{name[1:]}" if name.startswith(".") else name
     return f"{name}.mount", f"{name}.automount"
+
+
+def mount_unit_directory(unit: str) -> str:
+    """Return the mount point of a mount unit, or "" for any other name. Source: systemd.unit(5), "String Escaping"."""
+    if not unit.endswith(".mount") or unit == "-.mount":
+        return ""
+    name = unit.removesuffix(".mount").replace("-", "/").replace("%", "%25").replace("\\x", "%")
+    return f"/{unquote(name)}"
 
 
 def _list_postgresql_units(directory: str) -> tuple[str, ...]:

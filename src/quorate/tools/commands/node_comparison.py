@@ -13,13 +13,13 @@ from collections.abc import Collection, Iterator, Mapping
 import msgspec
 
 from quorate.base.local_time import local_now
-from quorate.core.readiness import find_problems, follow_up_requests
+from quorate.core.readiness import find_problems, find_unchecked, follow_up_requests, list_compared, merge_details
 from quorate.diagnosis.doctor.dependencies import prerequisite_finder
 from quorate.model.boot import UNIT_CLASSES
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.readiness import CouldStart, Readiness, decode_readiness
+from quorate.model.readiness import Comparison, CouldStart, Readiness, decode_readiness
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import ReadinessProblem
 from quorate.model.words import in_words
@@ -30,6 +30,8 @@ from .service_list import DrilledService, find_services
 
 INSPECT_TIMEOUT_S = 300.0
 FOLLOW_UP_TIMEOUT_S = 60.0
+_FOLLOW_UP_ROUNDS_MAX = 10  # enough for `PATHS_MAX` paths, and then their details
+_COUNTED_TOPICS = ("units", "files", "directories", "certificates", "packages", "accounts", "ports", "disks", "tests")
 _MARGIN_S_MAX = 10.0  # for the local peer RPC service to say which nodes have not answered
 ON_OTHER_NODE_CODE = "drill.on-other-node"  # the message code for something that is on another node's disk
 _PATH_CREATING_AGENTS = ("symlink", "Filesystem")
@@ -65,6 +67,19 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
     ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
     outages: tuple[str, ...] = ()  # a description of each current outage of these services
     omissions: tuple[Omission, ...] = ()  # the comparison's own part of `unchecked`
+    compared: tuple[Comparison, ...] = ()
+
+    def coverage(self, primitive_ids: Collection[str] | None = None) -> Sentence:
+        """Return how many things of each topic were compared for these primitives, or for all."""
+        comparisons = [item for item in self.compared if primitive_ids is None or item.service in primitive_ids]
+        counts = {
+            topic: len({name for comparison in comparisons for name in comparison.items.get(topic, ())})
+            for topic in _COUNTED_TOPICS
+        }
+        parts = [say(f"readiness.count-{topic}", count=count) for topic, count in counts.items() if count]
+        if any("network" in item.items or "system" in item.items for item in comparisons):
+            parts.append(say("readiness.settings"))
+        return say("readiness.coverage", parts=tuple(parts)) if parts else say("readiness.no-coverage")
 
     @property
     def nodes_differ(self) -> bool:
@@ -112,12 +127,14 @@ def compare_nodes(
     nodes = tuple(node.name for node in online_nodes if node.supports_drills)
     primitive_ids = tuple(dict.fromkeys(primitive_id for service in services for primitive_id in service.primitive_ids))
     primitive_ids += _find_path_creators(cib, primitive_ids)
-    salt = os.urandom(32)  # random; the nodes use it for the digests in their replies
+    salt = os.urandom(32)  # the key of the digests in the nodes' replies
     answers = (
         _ask_nodes(
             environ,
             {
-                node: CouldStart(services=primitive_ids, salt=salt, with_agents=with_tests, new_group=new_group)
+                node: CouldStart(
+                    services=primitive_ids, salt=salt, with_agents=with_tests, new_group=new_group, knows_digests=True
+                )
                 for node in nodes
             },
             timeout_s,
@@ -127,12 +144,13 @@ def compare_nodes(
         else {}
     )
     answers = {node: _without_banned_services(answer, services) for node, answer in answers.items()}
-    # One node may report a path that the others did not mention. Ask the others about that path too.
-    follow_ups = {
-        node: CouldStart(services=(), salt=salt, also=paths, new_group=new_group)
-        for node, paths in follow_up_requests(answers).items()
-    }
-    follow_up_answers = _ask_nodes(environ, follow_ups, min(timeout_s, FOLLOW_UP_TIMEOUT_S), omissions)
+    omissions += _unreported_services(answers, services)
+    follow_up = CouldStart(services=(), salt=salt, new_group=new_group, knows_digests=True)
+    follow_up_answers = _follow_up(environ, answers, follow_up, min(timeout_s, FOLLOW_UP_TIMEOUT_S), omissions)
+    omissions += (
+        Omission(node, in_words(message), names)
+        for (node, message), names in find_unchecked(answers, follow_up_answers).items()
+    )
     notes: list[str] = []
     for node, answer in answers.items():
         for message in dict.fromkeys(
@@ -161,7 +179,42 @@ def compare_nodes(
         took_s=_now() - started_at,
         ports=tuple(dict.fromkeys(_listening_ports(answers))),
         notes=tuple(notes),
+        compared=list_compared(answers, follow_up_answers),
     )
+
+
+def _follow_up(
+    environ: Mapping[str, str],
+    answers: Mapping[str, Readiness],
+    request: CouldStart,
+    timeout_s: float,
+    omissions: list[Omission],
+) -> dict[str, Readiness]:
+    """Ask the nodes about what only others have mentioned, until that brings nothing new or `timeout_s` is over."""
+    details: dict[str, Readiness] = {}
+    last_questions: dict[str, object] = {}
+    deadline = _now() + timeout_s
+    for _ in range(_FOLLOW_UP_ROUNDS_MAX):
+        questions = follow_up_requests(answers, details)
+        requests = {
+            node: msgspec.structs.replace(request, also=items)
+            for node, items in questions.items()
+            if items != last_questions.get(node)
+        }
+        if not requests or _now() >= deadline:
+            break
+        last_questions |= questions
+        details = merge_details(details, _ask_nodes(environ, requests, timeout_s, omissions))
+    return details
+
+
+def _unreported_services(answers: Mapping[str, Readiness], services: tuple[DrilledService, ...]) -> Iterator[Omission]:
+    """Yield the primitives that a node may run and has said nothing about, although another node has."""
+    reported_ids = {name for answer in answers.values() for name in answer.services}
+    for node, answer in answers.items():
+        ids = (name for service in services if node in service.allowed_nodes for name in service.primitive_ids)
+        if missing_ids := tuple(name for name in ids if name in reported_ids and name not in answer.services):
+            yield Omission(node, in_words(say("readiness.unanswered", names=missing_ids)), missing_ids)
 
 
 def _find_path_creators(cib: Cib, primitive_ids: Collection[str]) -> tuple[str, ...]:

@@ -24,7 +24,7 @@ from quorate.analysis.drill.trial import DrillPlan, DrillRunner
 from quorate.cli import drill as command
 from quorate.core import readiness
 from quorate.core.readiness import find_problems, follow_up_requests
-from quorate.host.readiness import machine, paths
+from quorate.host.readiness import digests, file_facts, machine
 from quorate.host.readiness.paths import PathOrigin, ServicePathFinder
 from quorate.model.cib import Cib
 from quorate.model.cib.drill_constraint import build_drill_constraint
@@ -419,7 +419,7 @@ def test_a_certificate_must_be_valid_now_and_for_the_same_names(
         (tmp_path / "crt").write_bytes(text)
         answers[own] = told(
             own,
-            *paths.path_facts(str(tmp_path / "crt"), "", paths.FileDigester(b"salt", (own,))),
+            *file_facts.path_facts(str(tmp_path / "crt"), "", digests.FileDigester(b"salt", (own,))),
             is_active=own == "n1",
         )
     assert [(lack.node, lack.localized_message.code) for lack in find_problems(answers, {}, T)] == [
@@ -442,8 +442,8 @@ def test_a_file_that_a_pattern_finds_on_one_node_only() -> None:
 def test_each_parent_directory_of_a_file_is_compared(monkeypatch: pytest.MonkeyPatch) -> None:
     reach = ServicePathFinder()
     reach.paths = dict.fromkeys(("/srv/shop/www/index.html", "/srv/other/logs/new.log"), PathOrigin(named_by="root"))
-    monkeypatch.setattr(paths, "file_type", lambda path: "file" if path.endswith(".html") else "")
-    directories = [fact.name for fact in paths.parent_directory_facts(reach, (), paths.FileDigester(b"", ()))]
+    monkeypatch.setattr(file_facts, "file_type", lambda path: "file" if path.endswith(".html") else "")
+    directories = [fact.name for fact in file_facts.parent_directory_facts(reach, (), digests.FileDigester(b"", ()))]
     assert directories == ["/srv/shop/www", "/srv/shop", "/srv/other/logs"]
 
 
@@ -501,13 +501,13 @@ def test_what_starts_outside_the_cluster_is_reported_for_each_node() -> None:
 
 
 def test_each_code_of_the_table_finds_its_fields() -> None:
-    known = table("english", "drill")
     fields = {"name", "value", "other", "reference", "by"}
     codes = [
         code for rule in readiness._EQUALITY_RULES.values() for code in (rule.missing_code, rule.differs_code) if code
     ]
     codes += [code for code, _ in readiness._DEFECT_RULES.values()]
-    assert all(template_fields(known[code.removeprefix("drill.")]) <= fields for code in codes)
+    for component, _, name in (code.partition(".") for code in codes):
+        assert template_fields(table("english", component)[name]) <= fields
 
 
 def test_facts_that_a_node_does_not_report_are_not_missing() -> None:
@@ -520,4 +520,4 @@ def test_facts_that_a_node_does_not_report_are_not_missing() -> None:
     ]
     assert find_problems({"n1": told("n1", *full, is_active=True), "n2": told("n2")}, {}, T) == ()
     requests = follow_up_requests({"n1": told("n1", *full, is_active=True), "n2": told("n2")})
-    assert requests == {"n2": {"server": (("user", "www"), ("path", "/etc/x"))}}
+    assert requests == {"n2": {"server": (("user", "www"), ("path", "/etc/x"), ("peer", "n1"))}}

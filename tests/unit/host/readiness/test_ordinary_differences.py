@@ -11,9 +11,19 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.readiness import find_problems, follow_up_requests
+from quorate.core.readiness import find_problems, follow_up_requests, runtime_paths
 from quorate.core.readiness.node_names import first_unmatched_rule
-from quorate.host.readiness import look, machine, network, packages, paths, permissions, sandboxed_tests
+from quorate.host.readiness import (
+    digests,
+    file_facts,
+    look,
+    machine,
+    network,
+    packages,
+    paths,
+    permissions,
+    sandboxed_tests,
+)
 from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 
 NOW = 1_800_000_000
@@ -68,12 +78,12 @@ def test_a_file_may_name_the_nodes(
 ) -> None:
     """`on_n2` is None for an exact copy, and `line` is None if no difference is reported."""
     file, texts = tmp_path / "web.conf", {"n1": on_n1, "n2": on_n2 or on_n1}
-    monkeypatch.setattr(paths, "is_below", lambda *_: False)  # The temporary directory may be below /var.
+    monkeypatch.setattr(runtime_paths, "_RUNTIME_DIRECTORIES", ())  # The temporary directory is among them.
     answers, details = {}, {}
     for node, text in texts.items():
         file.write_text(text)
-        digester = paths.FileDigester(b"salt", (node, ADDRESSES[node][0]))
-        answers[node] = answer(node, paths.path_facts(str(file), "", digester))
+        digester = digests.FileDigester(b"salt", (node, ADDRESSES[node][0]))
+        answers[node] = answer(node, file_facts.path_facts(str(file), "", digester))
     for node, also in follow_up_requests(answers).items():
         file.write_text(texts[node])
         monkeypatch.setattr(network, "list_nics", lambda node=node: (network.Nic("eth0", True, ADDRESSES[node]),))
@@ -301,16 +311,17 @@ def test_the_socket_of_a_unit_does_not_take_its_port(
 
 
 @pytest.mark.parametrize(
-    ("on_standby", "expected"), [("link", []), ("nothing", ["drill.no-path"]), ("file", ["drill.mode"])]
+    ("on_standby", "expected"),
+    [("link", []), ("nothing", ["drill.no-path"]), ("file", ["drill.mode", "readiness.other-link"])],
 )
 def test_a_link_to_shared_storage_may_dangle(tmp_path: Path, on_standby: str, expected: list[str]) -> None:
-    link, disk, digester = tmp_path / "web.conf", tmp_path / "disk", paths.FileDigester(b"", ())
+    link, disk, digester = tmp_path / "web.conf", tmp_path / "disk", digests.FileDigester(b"", ())
     disk.mkdir()
     (disk / "web.conf").touch()
     link.symlink_to(disk / "web.conf")
 
     def facts() -> list[ReadinessFact]:
-        found = paths.path_facts(str(link), "", digester, (str(disk),))
+        found = file_facts.path_facts(str(link), "", digester, (str(disk),))
         return [ReadinessFact(fact.kind, "/etc/web.conf", fact.value) for fact in found]
 
     active = facts()
@@ -324,11 +335,13 @@ def test_a_link_to_shared_storage_may_dangle(tmp_path: Path, on_standby: str, ex
 
 def test_a_link_to_mounted_shared_storage_has_the_facts_of_an_earlier_release(tmp_path: Path) -> None:
     """Release 0.4.0 does not treat such links specially, like `path_facts` without mount points."""
-    link, disk, digester = tmp_path / "web.conf", tmp_path / "disk", paths.FileDigester(b"", ())
+    link, disk, digester = tmp_path / "web.conf", tmp_path / "disk", digests.FileDigester(b"", ())
     disk.mkdir()
     (disk / "web.conf").touch()
     link.symlink_to(disk / "web.conf")
-    assert {*paths.path_facts(str(link), "", digester)} <= {*paths.path_facts(str(link), "", digester, (str(disk),))}
+    assert {*file_facts.path_facts(str(link), "", digester)} <= {
+        *file_facts.path_facts(str(link), "", digester, (str(disk),))
+    }
 
 
 @pytest.mark.parametrize("agent", ["symlink", "Dummy"])

@@ -1,0 +1,233 @@
+"""Collects the readiness facts about the paths that `paths` has found: type, access, link target and content."""
+
+from __future__ import annotations
+
+import errno
+import os
+import pwd
+import re
+import stat
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from quorate.core.readiness.runtime_paths import has_runtime_name, is_created_at_runtime
+from quorate.model.readiness import DATA, ReadinessFact
+
+from .digests import FileDigester, significant_lines
+from .loaded import is_program
+from .paths import (
+    SEARCHED_ENTRIES_MAX,
+    ServicePathFinder,
+    file_type,
+    group_name,
+    is_below,
+    list_matches,
+    read_text_file,
+    user_name,
+)
+from .trees import is_database, unread_fact
+
+_ABSENT_ERRORS = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG)
+_INSTALLED_DIRECTORIES = ("/etc", "/usr", "/opt", "/bin", "/sbin", "/lib", "/lib64", "/var/www")
+_STATE_DIRECTORIES = ("/var/lib", "/var/cache")
+_KEY_STORE_SUFFIXES = (".der", ".p12", ".pfx", ".jks", ".keytab", ".key", ".jar", ".war")
+# Each installation generates these for itself. Other facts cover what a service needs of the system's tables.
+_OWN_FILE = re.compile(
+    r"/etc/(?:mysql/debian\.cnf|(?:bind/)?rndc\.key|machine-id|hostname|mailname|hosts|resolv\.conf|g?shadow|passwd|group"
+    r"|fstab|mtab|adjtime|ld\.so\.cache|ssh/ssh_host_.*|iscsi/initiatorname\.iscsi|ssl/\w+/ssl-cert-snakeoil\.\w+)"
+)
+MAP_SUFFIXES = (".db", ".cdb", ".lmdb")  # Postfix's compiled tables, whose bytes differ with each `postmap`.
+_ZONE = re.compile(r"\sSOA\s")
+
+
+def path_facts(
+    path: str,
+    named_by: str,
+    digester: FileDigester,
+    cluster_mount_points: Sequence[str] = (),
+    *,
+    digest_per_line: bool = False,
+) -> Iterator[ReadinessFact]:
+    """Yield the facts about one path. A "leads-to-disk" fact names the cluster's file system to which a link leads."""
+    real_path = os.path.realpath(path)
+    for mount_point in sorted(cluster_mount_points):
+        if is_below(real_path, (os.path.realpath(mount_point),)):
+            yield ReadinessFact("leads-to-disk", path, mount_point, named_by)
+            break
+    if real_path not in (path, f"/usr{path}"):
+        yield ReadinessFact("link", path, real_path, named_by)
+    try:
+        status = os.stat(path)
+    except OSError as error:
+        yield ReadinessFact("path", path, "", named_by) if error.errno in _ABSENT_ERRORS else unread_fact(path, error)
+        return
+    yield ReadinessFact("path", path, file_type(path), named_by)
+    yield ReadinessFact("mode", path, f"{stat.S_IMODE(status.st_mode):04o}", named_by)
+    yield ReadinessFact("owner", path, f"{user_name(status.st_uid)}:{group_name(status.st_gid)}", named_by)
+    if stat.S_ISREG(status.st_mode):
+        try:
+            yield from _content_facts(path, status, named_by, digester, digest_per_line)
+        except OSError as error:
+            yield unread_fact(path, error)
+
+
+def _content_facts(
+    path: str, status: os.stat_result, named_by: str, digester: FileDigester, digest_per_line: bool
+) -> Iterator[ReadinessFact]:
+    """Raises OSError."""
+    text = read_text_file(path)
+    if text is not None and "-----BEGIN " in text:
+        from . import pem  # It loads a large library.
+
+        yield from pem.pem_facts(path, text, named_by, digester)
+        text = pem.comparable_text(path, text, digester)
+    elif _is_data(path, status, text):
+        yield ReadinessFact("digest", path, DATA, named_by)
+        yield from _stale_map_facts(path)
+        return
+    if _OWN_FILE.fullmatch(path):
+        yield ReadinessFact("digest", path, DATA, named_by)
+        return
+    lines = {} if text is None else significant_lines(path, text)
+    digest = digester.digest_of_bytes(path) if text is None else digester.digest_of_lines(lines)
+    yield ReadinessFact("digest", path, digest, named_by)
+    if digest_per_line:
+        yield ReadinessFact("lines", path, digester.line_digests(lines), named_by)
+
+
+def _is_data(path: str, status: os.stat_result, text: str | None) -> bool:
+    """Return whether a file is written by programs, so that its content differs between equal nodes."""
+    if path.startswith("/run/systemd/") or (text is not None and _ZONE.search(text) and not has_runtime_name(path)):
+        return False
+    if is_created_at_runtime(path, "file") or path.endswith(MAP_SUFFIXES):
+        return True
+    if is_below(path, _INSTALLED_DIRECTORIES) or is_program(path) or path.endswith(_KEY_STORE_SUFFIXES):
+        return False
+    return text is None or (is_below(path, _STATE_DIRECTORIES) and status.st_uid != 0)
+
+
+def _stale_map_facts(path: str) -> Iterator[ReadinessFact]:
+    """Yield a fact if a compiled table lacks an entry of its source. Raises OSError."""
+    source, suffix = os.path.splitext(path)
+    if suffix not in MAP_SUFFIXES or not is_below(path, ("/etc",)) or (text := read_text_file(source)) is None:
+        return
+    with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
+        words = set(re.findall(r"[\w@.+-]+", file.read(64 * 1024**2).decode("ascii", "replace").lower()))
+    table = "\n".join(words)
+    wanted_words = re.findall(r"[\w@.+-]+", " ".join(significant_lines(source, text).values()).lower())
+    if any(word.isascii() and word not in words and word not in table for word in wanted_words):
+        yield ReadinessFact("stale-map", path, "stale", source)
+
+
+def unwritable_facts(paths: Iterable[str], user: str) -> Iterator[ReadinessFact]:
+    """Yield the logs and state files that exist, and that the service's user cannot write."""
+    try:
+        account = pwd.getpwnam(user)
+    except KeyError:  # The "user" fact reports this.
+        return
+    gids = os.getgrouplist(user, account.pw_gid)
+    for path in paths if account.pw_uid else ():
+        if has_runtime_name(path) and is_below(path, ("/var/log", "/var/lib")) and file_type(path) == "file":
+            status = os.stat(path)
+            bit = 0o200 if status.st_uid == account.pw_uid else 0o020 if status.st_gid in gids else 0o002
+            if not status.st_mode & bit:
+                yield ReadinessFact("unwritable", path, user)
+
+
+def directory_content_facts(paths: Iterable[str], cluster_mount_points: Sequence[str]) -> Iterator[ReadinessFact]:
+    """Yield for each directory outside /etc whether it has files that a service would miss.
+
+    The cluster's file systems are skipped, also if a symbolic link leads there, because their files move with the service.
+    """
+    mount_points = [os.path.realpath(mount_point) for mount_point in cluster_mount_points]
+    for path in paths:
+        real_path = os.path.realpath(path)
+        if os.path.isdir(path) and not is_below(real_path, ("/etc", *mount_points)):
+            has_files = is_database(real_path) or _has_files(real_path, mount_points)
+            yield ReadinessFact("has-files", path, "unknown" if has_files is None else "yes" if has_files else "no")
+
+
+def _has_files(directory: str, skipped_directories: Sequence[str]) -> bool | None:
+    """Return whether a directory tree has lasting files, or None if it is unreadable or too large."""
+    pending_directories, entry_count = [directory], 0
+    while pending_directories:
+        try:
+            with os.scandir(pending_directories.pop()) as entries:
+                for entry in entries:
+                    entry_count += 1
+                    if entry_count > SEARCHED_ENTRIES_MAX:
+                        return None
+                    if not entry.is_dir(follow_symlinks=False):
+                        if _is_lasting(entry):
+                            return True
+                    elif entry.path not in skipped_directories:
+                        pending_directories.append(entry.path)
+        except OSError:
+            return None
+    return False
+
+
+def _is_lasting(entry: os.DirEntry[str]) -> bool:
+    """Return False for empty files such as mount points, for sockets, and for the state that a daemon keeps for itself."""
+    status = entry.stat(follow_symlinks=False)
+    if stat.S_ISLNK(status.st_mode):
+        return True
+    is_state = has_runtime_name(entry.name) or (is_below(entry.path, _STATE_DIRECTORIES) and status.st_uid != 0)
+    return stat.S_ISREG(status.st_mode) and status.st_size > 0 and not is_state
+
+
+def pattern_fact(pattern: str, digester: FileDigester) -> ReadinessFact:
+    """Return the files that a pattern matches."""
+    matches = (match for match in list_matches(pattern) if not digester.is_node_specific(match))
+    return ReadinessFact("pattern", pattern, "\n".join(matches))
+
+
+def service_path_facts(
+    path_finder: ServicePathFinder,
+    cluster_mount_points: Sequence[str],
+    digester: FileDigester,
+    created_mount_points: Collection[str],
+) -> Iterator[ReadinessFact]:
+    """Yield the facts about all paths that a service needs.
+
+    The content of the cluster's file systems moves with the service, so it is skipped. `created_mount_points` are those
+    that their agent creates if nothing is in the way.
+    """
+    for path, origin in path_finder.paths.items():
+        if path in cluster_mount_points:
+            is_created = path in created_mount_points and _can_create_directory(path)
+            yield ReadinessFact("mount-point", path, "folder" if is_created else file_type(path), origin.named_by)
+        elif not is_below(path, cluster_mount_points):
+            yield from path_facts(path, origin.named_by, digester, cluster_mount_points)
+            if origin.is_optional:
+                yield ReadinessFact("optional", path, "yes")
+    for pattern in path_finder.patterns:
+        if is_below(pattern, ("/etc", "/usr/local")) and not is_below(pattern, cluster_mount_points):
+            yield pattern_fact(pattern, digester)
+
+
+def _can_create_directory(path: str) -> bool:
+    while not os.path.lexists(path):
+        path = os.path.dirname(path)
+    return os.path.isdir(path) and os.access(path, os.W_OK)
+
+
+def parent_directory_facts(
+    path_finder: ServicePathFinder, cluster_mount_points: Sequence[str], digester: FileDigester
+) -> Iterator[ReadinessFact]:
+    """Yield the facts about the parent directories of a service's files.
+
+    For a file that the service creates, its directory must exist. For an existing file, every directory on its path
+    must grant access.
+    """
+    visited_paths = set(path_finder.paths)
+    for path, origin in path_finder.paths.items():
+        if not is_below(path, ("/etc", "/var", "/srv", "/opt", "/home")) or is_below(path, cluster_mount_points):
+            continue
+        parent = os.path.dirname(path)
+        while parent.count("/") >= 2:
+            if parent not in visited_paths:
+                visited_paths.add(parent)
+                yield from path_facts(parent, origin.named_by, digester, cluster_mount_points)
+            if not file_type(path):
+                break
+            parent = os.path.dirname(parent)
