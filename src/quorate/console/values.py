@@ -337,6 +337,8 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     text: Text  # The answer in one sentence.
     nodes: tuple[NodeReasons, ...] = ()
     reasons: tuple[Reason, ...] = ()  # Why it is not running, is not promoted, or is waiting.
+    # For a promotable clone: how each instance is rated for promotion, best first. `score` is its total.
+    promotion: tuple[NodeReasons, ...] = ()
 
 
 class Standby(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="standby"):

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from quorate.model.sentences import Sentence, say
+from quorate.model.values import format_score
 
 from ..cluster import RequestRefused
 from ..reading.resources import is_service
@@ -45,6 +46,12 @@ _ICON_AND_LABEL_BY_VERDICT: Mapping[str, tuple[IconName, str]] = {
     "possible": ("off", "pages.possible"),
     "forbidden": ("warning", "pages.forbidden"),
     "unavailable": ("error", "pages.unavailable"),
+}
+_PROMOTION_LABELS: Mapping[str, str] = {
+    "chosen": "pages.promotion-chosen",
+    "possible": "pages.promotion-possible",
+    "forbidden": "pages.promotion-forbidden",
+    "unavailable": "pages.promotion-held",
 }
 
 
@@ -81,6 +88,7 @@ def resource_page(view: PageView, name: str, explanation: Why, configuration: Ch
             class_="verdict plain",
         ),
         _failures_section(view, resource),
+        _promotion_section(view, explanation),
         _placement_section(view, resource, explanation) if is_service(resource) else None,
         _children_section(view, resource),
         _actions_section(view, resource),
@@ -172,6 +180,35 @@ def _placement_section(view: PageView, resource: Resource, explanation: Why) -> 
     )
 
 
+def _promotion_section(view: PageView, explanation: Why) -> Element | None:
+    if not explanation.promotion:
+        return None
+    cards = [_promotion_card(view.i18n, rating) for rating in explanation.promotion]
+    return section(view.i18n("pages.promotion"), element("ul", cards, class_="cards"), name="promotion")
+
+
+def _promotion_card(i18n: Localizer, rating: NodeReasons) -> Element:
+    """Return the card of one instance. Its reasons keep their scores, because they add up to the total."""
+    mark, _ = _ICON_AND_LABEL_BY_VERDICT[rating.verdict]
+    label = i18n(_PROMOTION_LABELS[rating.verdict], total=format_score(rating.score or 0))
+    return element(
+        "li",
+        element("h3", icon(mark), rating.node, " ", element("span", label, class_="soft")),
+        element("ul", [element("li", i18n.text(reason.text)) for reason in rating.reasons]),
+        _suggestions(i18n, "pages.would-promote", rating),
+        class_="card",
+    )
+
+
+def _suggestions(i18n: Localizer, heading: str, node_reasons: NodeReasons) -> Child:
+    """Return the list of the changes that would bring the resource or its promoted role to this node."""
+    items = [
+        element("li", i18n.text(suggestion), [" ", element("code", suggestion.command)] if suggestion.command else None)
+        for suggestion in node_reasons.moves
+    ]
+    return [element("p", i18n(heading)), element("ul", items)] if items else None
+
+
 def _has_failed_on(resource: Resource, node: str) -> bool:
     """Return whether the resource has a failure on this node, and has not recovered."""
     if resource.kind == "clone":
@@ -208,11 +245,6 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
         mark = "off"
     reasons = [element("li", format_reason(i18n, entry)) for entry in _relevant_reasons(resource, node_reasons)]
     can_move = _may_act(view, resource) and code == "pages.possible" and resource.is_managed
-    suggestion_items = [
-        element("li", i18n.text(suggestion), [" ", element("code", suggestion.command)] if suggestion.command else None)
-        for suggestion in node_reasons.moves  # suggestions for what would move the resource to this node
-        if not can_move  # The button replaces them.
-    ]
     return element(
         "li",
         element(
@@ -223,7 +255,7 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
             element("span", i18n(code), class_="soft"),
         ),
         element("ul", reasons) if reasons else None,
-        [element("p", i18n("pages.would-help")), element("ul", suggestion_items)] if suggestion_items else None,
+        None if can_move else _suggestions(i18n, "pages.would-help", node_reasons),  # The button replaces them.
         element(
             "p",
             button(

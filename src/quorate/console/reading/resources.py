@@ -33,6 +33,7 @@ from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 from quorate.tools.explain import causes, drbd, text, trials
 from quorate.tools.explain.command import is_start_delayed_by_wait
+from quorate.tools.explain.promotion import InstanceRating, explain_promotion
 from quorate.tools.monitor.formatting import rc_text, result_message, status_text
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_bundle_connection, shown_state
 from quorate.tools.monitor.status import ShownFailure, failed_actions
@@ -234,8 +235,10 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
         for explanation in explanations
         for cause in (*explanation.blocked, *explanation.failures, *explanation.not_running, *explanation.not_promoted)
     ]
+    promotion = explain_promotion(schedule_result, rsc)
     return Why(
         resource=name,
+        promotion=tuple(_promotion_reasons(rating, move_trials) for rating in promotion.instances) if promotion else (),
         text=_placement_summary(name, explanations),
         nodes=tuple(_node_reasons(node.name, explanations, move_trials) for node in cluster.ordered_nodes),
         reasons=(
@@ -322,11 +325,24 @@ def _node_reasons(
         verdict=best_candidate.verdict,  # type: ignore[arg-type]  # one of the four
         score=best_candidate.score,
         reasons=_reasons_from_causes(best_candidate.causes),
-        moves=tuple(
-            explanation_text(text.change_message(trial), _remedy_command(trial.remedy or ""))
-            for trial in helpful_trials
-        ),
+        moves=tuple(map(_trial_text, helpful_trials)),
     )
+
+
+def _promotion_reasons(rating: InstanceRating, move_trials: Sequence[trials.Trial]) -> NodeReasons:
+    place = f"{rating.node} (promoted)"
+    helpful_trials = [trial for trial in move_trials if rating.verdict != "chosen" and place in trial.target_nodes]
+    return NodeReasons(
+        node=rating.node,
+        verdict=rating.verdict,  # type: ignore[arg-type]  # one of the four
+        score=rating.score,
+        reasons=_reasons_from_causes(rating.causes),
+        moves=tuple(map(_trial_text, helpful_trials)),
+    )
+
+
+def _trial_text(trial: trials.Trial) -> Text:
+    return explanation_text(text.change_message(trial), _remedy_command(trial.remedy or ""))
 
 
 def _remedy_command(remedy: str) -> str:

@@ -220,7 +220,7 @@ def _rate_node(
     node_causes: list[ExplainedCause] = []
     for reason in recorded_reasons:
         if reason.node == node.index:
-            node_causes += _to_causes(plan, rsc, reason)
+            node_causes += convert_reason(plan, rsc, reason)
     node_causes = list(dict.fromkeys(node_causes))
     state_causes = list(_node_state_causes(plan, node))
     if node is assigned_node:
@@ -247,7 +247,7 @@ def _retry_causes(cluster: Cluster, rsc: Resource, node: Node) -> Iterator[Expla
         )
 
 
-def _to_causes(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:
+def convert_reason(plan: Schedule, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:
     """Convert one of the scheduler's reasons about a node to the causes that are shown for it."""
     cluster, host = plan.cluster, plan.cluster.nodes[reason.node]
     node = host.name

@@ -96,15 +96,14 @@ def meta_attribute_edit(rsc: Resource, name: str, value: str) -> Callable[[etree
     return apply
 
 
-def preference_edit(resource: str, node: str, score: int) -> Callable[[etree._Element], None]:
-    """Return an edit that adds a location constraint for `resource` on `node`."""
+def preference_edit(resource: str, node: str, score: int, role: str = "") -> Callable[[etree._Element], None]:
+    """Return an edit that adds a location constraint for `resource` on `node`, or only for one of its roles."""
 
     def apply(root: etree._Element) -> None:
         constraints = root.find("configuration/constraints")
         if constraints is not None:
-            etree.SubElement(
-                constraints, "rsc_location", {"id": ID_PREFIX, "rsc": resource, "node": node, "score": str(score)}
-            )
+            attributes = {"id": ID_PREFIX, "rsc": resource, "node": node, "score": str(score)}
+            etree.SubElement(constraints, "rsc_location", attributes | ({"role": role} if role else {}))
 
     return apply
 

@@ -25,6 +25,7 @@ from ..command_line.cib_text import parse_cib_root
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import causes, drbd, text, trials
+from .promotion import Promotion, explain_promotion
 
 
 def read_cib_from_file_or_cluster(call: Invocation, file: str | None) -> etree._Element:
@@ -100,17 +101,19 @@ def format_explanation(
             explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
     advice = [in_words(message) for message in drbd.ways_out(plan, rsc, inspect_drbd)]
     address_notes = [in_words(message) for message in unreachable_notes(cluster, rsc)]
+    promotion = _limit_promotion_to_node(explain_promotion(plan, rsc), node)
     if as_json:
         fields = _json_fields(
             name, [_limit_to_node(part, node) for part in explanations], moves, plan.messages, wait_reasons
         )
         return json.dumps(
             fields
+            | ({"promotion": msgspec.to_builtins(promotion)} if promotion else {})
             | ({"advice": [line.strip() for line in advice]} if advice else {})
             | ({"unreachable": address_notes} if address_notes else {}),
             indent=2,
         )
-    lines = list(text.format_lines(name, explanations, moves, node))
+    lines = list(text.format_lines(name, explanations, moves, node, promotion))
     if advice:
         lines += ["", "What to do about DRBD:", *(f"  {line}" for line in advice)]
     lines += [f"! {note}" for note in (*address_notes, *(wait.text for wait in wait_reasons))]
@@ -134,6 +137,14 @@ def _limit_to_node(explanation: causes.Explanation, node: str | None) -> causes.
     """Return the explanation with the ratings of only this node and the chosen one. None keeps all."""
     ratings = [rating for rating in explanation.nodes if node in (None, rating.node) or rating.verdict == "chosen"]
     return msgspec.structs.replace(explanation, nodes=ratings)
+
+
+def _limit_promotion_to_node(promotion: Promotion | None, node: str | None) -> Promotion | None:
+    """Return the promotion with only the instances on this node and the chosen ones. None keeps all."""
+    if promotion is None:
+        return None
+    ratings = [rating for rating in promotion.instances if node in (None, rating.node) or rating.verdict == "chosen"]
+    return msgspec.structs.replace(promotion, instances=ratings)
 
 
 def _json_fields(

@@ -96,7 +96,7 @@ def _convert_cause(plan: Schedule, rsc: Resource, cause: StopCause) -> Iterator[
         case StopCause(kind=StopKind.STOP_ALL):
             yield ExplainedCause(kind=cause_kind(Cause.OPTION), subject="stop-all-resources")
         case StopCause(ticket=TicketConstraint() as ticket):
-            yield _ticket_cause(ticket)
+            yield ticket_cause(ticket)
         case StopCause(kind=StopKind.REMOVED):
             yield ExplainedCause(kind=cause_kind(Cause.REMOVED), resource=rsc.id)
         case StopCause(kind=StopKind.NO_QUORUM):
@@ -204,12 +204,12 @@ def why_not_promoted(plan: Schedule, clone: Resource) -> Iterator[ExplainedCause
         return
     for constraint in plan.constraints.tickets.get(clone, ()):
         if constraint.role is Role.PROMOTED and not constraint.is_met:
-            yield _ticket_cause(constraint)
+            yield ticket_cause(constraint)
     for attribute, detail in explanation.promotion_score_problems(plan, clone):
         yield ExplainedCause(kind="not-promoted", subject=attribute, resource=clone.id, detail=detail)
 
 
-def _ticket_cause(constraint: TicketConstraint) -> ExplainedCause:
+def ticket_cause(constraint: TicketConstraint) -> ExplainedCause:
     return ExplainedCause(
         kind=cause_kind(Cause.TICKET),
         subject=constraint.id,
@@ -223,7 +223,7 @@ def _freeze_cause(plan: Schedule, rsc: Resource) -> ExplainedCause | None:
     tickets = (constraint for ancestor in lineage_of(rsc) for constraint in plan.constraints.tickets.get(ancestor, ()))
     return next(
         (
-            _ticket_cause(constraint)
+            ticket_cause(constraint)
             for constraint in tickets
             if constraint.loss_policy == "freeze" and not constraint.ticket.granted
         ),

@@ -18,18 +18,29 @@ from quorate.model.words import in_words
 
 from . import drbd
 from .explanation import ExplainedCause, Explanation, NodeRating
+from .promotion import InstanceRating, Promotion
 from .trials import Trial
 
 _BAN_CODES = ("why.banned-by-failure", "why.banned-unless-last")
 
 
-def format_lines(name: str, explanations: list[Explanation], trials: list[Trial], node: str | None) -> Iterator[str]:
-    """Yield the output lines for a resource: the explanation of each primitive, then the changes that would move it."""
+def format_lines(
+    name: str,
+    explanations: list[Explanation],
+    trials: list[Trial],
+    node: str | None,
+    promotion: Promotion | None = None,
+) -> Iterator[str]:
+    """Yield the output lines for a resource: each primitive, the promotion, then the changes that would move it."""
     for position, explanation in enumerate(explanations):
         if position:
             yield ""
         yield from _format_primitive(explanation, node)
     yield ""
+    if promotion is not None and promotion.instances:
+        yield f"Promotion in {promotion.resource} (promoted-max={promotion.promoted_max}, the highest total wins):"
+        yield from (line for rating in promotion.instances for line in _format_rating(rating, "total"))
+        yield ""
     if trials and trials[0].parts:
         # The sentence ends with the nodes on which the resource would then run.
         yield f"No single change of those tried would bring {name} back, but these together would, to {_format_outcome(trials[0])}:"
@@ -67,7 +78,7 @@ def _format_primitive(explanation: Explanation, node: str | None) -> Iterator[st
         yield f"  first {prerequisite}; if that fails, it does not start"
     for rating in sorted(explanation.nodes, key=lambda rating: rating.verdict != "chosen"):
         if node is None or rating.node == node or rating.verdict == "chosen":
-            yield from _format_node(rating)
+            yield from _format_rating(rating, "score")
 
 
 def format_headline(explanation: Explanation) -> str:
@@ -104,8 +115,8 @@ def lost_node_state(explanation: Explanation) -> str:
     return "lost" if any("node-unclean" in node_kinds for node_kinds in kinds_per_node) else "offline"
 
 
-def _format_node(rating: NodeRating) -> Iterator[str]:
-    score = "no score" if rating.score is None else f"score {format_score(rating.score)}"
+def _format_rating(rating: NodeRating | InstanceRating, score_label: str) -> Iterator[str]:
+    score = "no score" if rating.score is None else f"{score_label} {format_score(rating.score)}"
     labels = {"chosen": "chosen", "possible": "possible", "forbidden": "not possible", "unavailable": "not available"}
     yield f"  {rating.node}: {labels[rating.verdict]}, {score}"
     for node_cause in rating.causes:
@@ -129,6 +140,7 @@ def cause_message(cause: ExplainedCause) -> Sentence:
         return detail_text
     return (
         _score_message(cause, score_text, detail_text, detail)
+        or _promotion_message(cause, score_text)
         or _failure_message(cause, detail_text, detail)
         or _requirement_message(cause, detail_text)
         or _node_message(cause.kind, node, subject, detail)
@@ -166,12 +178,43 @@ def _score_message(
             return say("why.asymmetric", subject=subject)
         case "utilization":
             return say("why.utilization", detail=detail)
-        case "promotion":
-            return say("why.promotion", points=score_text)
         case "no-node":
             return say("why.no-node")
         case "forbidden":
             return say("why.forbidden", resource=resource, subject=subject)
+    return None
+
+
+def _promotion_message(cause: ExplainedCause, score_text: str) -> Sentence | None:
+    """Return the message for a cause that concerns the promoted role, or None for other kinds."""
+    subject, resource, node = cause.subject or "", cause.resource or "", cause.node or ""
+    match cause.kind:
+        case "promotion" if subject:
+            return say("why.promotion-attribute", subject=subject, points=score_text)
+        case "promotion":
+            return say("why.promotion", points=score_text)
+        case "promotion-unscored":
+            return say("why.promotion-unscored", subject=subject, points=score_text)
+        case "promotion-dependent":
+            return say("why.promotion-dependent", resource=resource, subject=subject, points=score_text)
+        case "promotion-neighbour":
+            return say("why.promotion-neighbour", resource=resource, points=score_text)
+        case "promotion-target-role":
+            return say("why.promotion-target-role", resource=resource, points=score_text)
+        case "promotion-fixed":
+            return say("why.promotion-fixed", points=score_text)
+        case "promotion-tie":
+            return say("why.promotion-tie", node=node)
+        case "promotion-taken":
+            return say("why.promotion-taken", resource=resource, node=node)
+        case "promotion-limit":
+            return say("why.promotion-limit", subject=subject, resource=resource)
+        case "promotion-incomplete":
+            return say("why.promotion-incomplete", resource=resource)
+        case "promotion-held":
+            return say("why.promotion-held")
+        case "promotion-stickiness":
+            return say("why.promotion-stickiness")
     return None
 
 
@@ -320,6 +363,8 @@ def change_message(trial: Trial) -> Sentence:
             return say("why.if-online", node=node)
         case "preference":
             return say("why.if-preferred", resource=trial.resource, node=node, score=trial.score)
+        case "promotion-preference":
+            return say("why.if-promotion-preferred", resource=trial.resource, node=node, score=trial.score)
         case "quorum":
             return say("why.if-quorum")
         case "time":  # the passing of time alone would change the placement

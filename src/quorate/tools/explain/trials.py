@@ -23,7 +23,7 @@ from quorate.model.storage.drbd import is_fence_ban
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.values import INFINITY
 
-from . import changes, drbd, explanation, stopped
+from . import changes, drbd, explanation, promotion, stopped
 from .causes import explain_placement, find_resource_or_clone
 from .explanation import ExplainedCause, Explanation, find_constraint
 
@@ -33,7 +33,7 @@ COMBINED_CHANGES_MAX = 6  # the most changes that are tried in combination
 RECHECKS_MAX = 3  # the most future recheck times at which the outcome is tested
 CLEANUP_KIND = "cleaned-up"
 # changes that steer the placement without removing a cause; tried last
-_PLACEMENT_CHANGE_KINDS = ("preference", "standby")
+_PLACEMENT_CHANGE_KINDS = ("preference", "promotion-preference", "standby")
 FAILURE_KINDS = ("fail-count", "failure", "blocked", "on-fail")  # causes that a cleanup removes
 # constraints of `crm_resource --ban` and `--move`
 CLI_CONSTRAINT_PREFIXES = ("cli-ban-", "cli-prefer-", "cli-standby-")
@@ -109,8 +109,8 @@ def find_moves(
 ) -> list[Trial]:
     """Return the changes that lead to a different decision.
 
-    With `node`, return only those that move the resource to or from that node, or allow it there again. A change that
-    would make it use a DRBD copy that may be outdated is left out.
+    With `node`, return only those that move the resource or its promoted role to or from that node, or allow it there
+    again. A change that would make it use a DRBD copy that may be outdated is left out.
     """
     cluster = plan.cluster
     max_trials = max(6, min(TRIALS_MAX, WORK_MAX // max(1, len(cluster.nodes) * len(cluster.all_resources))))
@@ -146,8 +146,7 @@ def find_moves(
         if (
             node is not None
             and node not in reopened_nodes
-            and (node in _without_roles(outcome.target_nodes))
-            == (node in _without_roles(current_placement.target_nodes))
+            and _places_on(node, outcome) == _places_on(node, current_placement)
         ):
             continue
         has_found_fix |= outcome.running_count > current_placement.running_count
@@ -230,11 +229,15 @@ def _without_roles(names: tuple[str, ...]) -> set[str]:
     return {name.partition(" ")[0] for name in names}
 
 
+def _places_on(node: str, placement: _Placement) -> set[str]:
+    return {name for name in placement.target_nodes if name.partition(" ")[0] == node}
+
+
 def _candidate_changes(plan: Schedule, rsc: Resource, explanations: list[Explanation]) -> Iterator[_CandidateChange]:
     """Yield the changes to try, the likeliest first.
 
-    First remove the obstacles for the resource and for those that it needs, then add preferences, then put the current
-    node into standby.
+    First remove the obstacles for the resource and for those that it needs, then what decides its promotion. Then add
+    preferences, then put the current node into standby.
     """
     cluster = plan.cluster
     dependencies = [
@@ -249,6 +252,9 @@ def _candidate_changes(plan: Schedule, rsc: Resource, explanations: list[Explana
     for primitive_explanation in (*dependency_explanations, *explanations):
         for node_cause in primitive_explanation.not_running + primitive_explanation.blocked:
             yield from _changes_for_cause(cluster, rsc, node_cause, node_cause.node, dependencies)
+    decision = promotion.explain_promotion(plan, rsc)
+    if decision is not None:
+        yield from _promotion_changes(plan, rsc, decision)
     for primitive_explanation in (*dependency_explanations, *explanations):
         for rating in primitive_explanation.nodes:
             if rating.verdict != "chosen":
@@ -260,11 +266,15 @@ def _candidate_changes(plan: Schedule, rsc: Resource, explanations: list[Explana
                 for node_cause in rating.causes:
                     if node_cause.kind in ("location", "colocation", "stickiness"):
                         yield from _changes_for_cause(cluster, rsc, node_cause, rating.node, dependencies)
+    instance_nodes = {instance.node for instance in decision.instances} if decision is not None else set()
     for primitive_explanation in explanations:
         best_score = primitive_explanation.score if primitive_explanation.score is not None else 0
         for rating in primitive_explanation.nodes:
-            if rating.verdict == "possible" and rating.score is not None and best_score < INFINITY:
+            is_open = rating.verdict == "possible" and rating.node not in instance_nodes
+            if is_open and rating.score is not None and best_score < INFINITY:
                 yield _preference_change(rsc, rating.node, best_score - rating.score + 1)
+    if decision is not None:
+        yield from _promotion_preferences(decision)
     for primitive_explanation in explanations:
         if primitive_explanation.node is not None:
             yield _CandidateChange(
@@ -274,6 +284,55 @@ def _candidate_changes(plan: Schedule, rsc: Resource, explanations: list[Explana
                 f"crm node standby {primitive_explanation.node}",
                 changes.standby_edit(primitive_explanation.node, True),
             )
+
+
+def _promotion_changes(plan: Schedule, rsc: Resource, decision: promotion.Promotion) -> Iterator[_CandidateChange]:
+    """Yield the changes that remove what speaks for a promoted instance, or against another.
+
+    The colocation of a dependent stays, because that resource would lose its primary without it.
+    """
+    cluster = plan.cluster
+    for rating in decision.instances:
+        for cause in rating.causes:
+            if cause.score is not None and (cause.score > 0) != (rating.verdict == "chosen"):
+                continue
+            if cause.kind == promotion.DEPENDENT:
+                yield from _dependent_changes(plan, cluster.resource_by_id[cause.resource or ""], rating.node)
+            elif cause.kind == "promotion-target-role" and (
+                owner := find_resource_or_clone(cluster, cause.resource or "")
+            ):
+                yield _meta_change(owner, "target-role", "Started")
+            else:
+                yield from _changes_for_cause(cluster, rsc, cause, rating.node, [])
+
+
+def _dependent_changes(plan: Schedule, dependent: Resource, node: str) -> Iterator[_CandidateChange]:
+    """Yield the changes that remove what a dependent of the promoted role has for or against a node."""
+    for part in primitives(dependent):
+        ratings = (rating for rating in explain_placement(plan, part).nodes if rating.node == node)
+        for cause in (cause for rating in ratings for cause in rating.causes):
+            if cause.kind in ("location", "stickiness", *FAILURE_KINDS):
+                yield from _changes_for_cause(plan.cluster, dependent, cause, node, [])
+
+
+def _promotion_preferences(decision: promotion.Promotion) -> Iterator[_CandidateChange]:
+    """Yield a preference for each instance that has only lost by its total, and whose agent allows its promotion."""
+    weakest = next((rating for rating in reversed(decision.instances) if rating.verdict == "chosen"), None)
+    if weakest is None or weakest.score >= INFINITY:
+        return
+    for rating in decision.instances:
+        if rating.verdict == "possible" and _agent_score(rating) >= 0:
+            name, score = decision.resource, weakest.score - rating.score + 1
+            remedy = f"crm_resource --move --resource {name} --promoted --node {rating.node}"
+            if _agent_score(rating) < _agent_score(weakest):
+                remedy = f"its agent rates that instance lower, so check its data first: {remedy}"
+            edit = changes.preference_edit(name, rating.node, score, role="Promoted")
+            subject = f"{name} prefers {rating.node} by {score}"
+            yield _CandidateChange("promotion-preference", subject, rating.node, remedy, edit, name, score)
+
+
+def _agent_score(rating: promotion.InstanceRating) -> int:
+    return next((cause.score or 0 for cause in rating.causes if cause.kind == promotion.AGENT_SCORE), -1)
 
 
 def _changes_for_cause(

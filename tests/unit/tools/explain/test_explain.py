@@ -270,7 +270,7 @@ def test_a_missing_promotion_score_is_named_for_the_clone_and_its_dependents() -
     assert f"is not promoted: {lack}" in told(root, "c")
     assert f"does not run: {lack}" in told(root, "a")
     scored = attributes(1, **{"master-db": "10"})
-    assert "promotion score" not in told(scenario(DATABASE, status={1: scored + history("db", 1)}), "c")
+    assert "no node has a promotion score" not in told(scenario(DATABASE, status={1: scored + history("db", 1)}), "c")
 
 
 def test_instances_are_counted_that_an_order_waits_for() -> None:

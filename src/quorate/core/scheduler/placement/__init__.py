@@ -47,6 +47,7 @@ def place(cluster: Cluster, constraints: Constraints, restrictions: Restrictions
         assignments={rsc: _conclude(decisions, rsc) for rsc in decisions.sequence},
         collective_scores={rsc: scores for rsc, scores in decisions.scores.items() if rsc.kind is not PRIMITIVE},
         promotion_scores=placer.promotion_scores,
+        promotion_claims=placer.promotion_claims,
         remaining_capacity=decisions.capacity,
         awaited_clones=list_awaited_clones(decisions),
     )

@@ -5,9 +5,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Sequence
 
-from ..cluster import CLONE, Cause, Node, Resource, Role
+from ..cluster import CLONE, Cause, Node, Reason, Resource, Role
 from ..cluster.queries import instances_of, primitives_below
 from ..constraints.values import End
 from .agenda import (
@@ -42,6 +42,7 @@ class Placer:
 
     def __init__(self, decisions: Decisions) -> None:
         self.promotion_scores: dict[Resource, int] = {}
+        self.promotion_claims: dict[Resource, Sequence[Reason]] = {}
         self._decisions = decisions
         self._problem = problem = decisions.problem
         self._dependents = PreferenceGraph(problem.influencing, End.DEPENDENT, problem.constraints.colocations)
@@ -165,9 +166,10 @@ class Placer:
         for instance in clone.children:
             if lacks_counterpart(decisions, instance) and (part := next(primitives_below(instance), None)):
                 decisions.record(part, (decisions.choices[part] or NOWHERE)._replace(node=None, role=Role.STOPPED))
-        ranking, scores = rank_for_promotion(decisions, self._dependents, clone)
+        ranking, scores, claims = rank_for_promotion(decisions, self._dependents, clone)
         self._rescore(decisions, clone, scores)
         self.promotion_scores.update(ranking)
+        self.promotion_claims.update(claims)
         decisions.rankings[clone] = list(ranking)
         promoted = select_promoted(decisions, clone, ranking)
         for instance in clone.children:

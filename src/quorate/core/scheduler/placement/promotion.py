@@ -1,5 +1,6 @@
-# Derived from Pacemaker (pcmk_sched_promotable.c): rank_for_promotion, _owns_score, _compute_claim, _add_constraints,
-# _add_role_demands, _can_be_promoted, sum_agent_scores, select_promoted, _is_eligible, _read_score.
+# Derived from Pacemaker (pcmk_sched_promotable.c): rank_for_promotion, _owns_score, _list_claim_terms,
+# _list_constraint_terms, _add_role_demands, _can_be_promoted, sum_agent_scores, select_promoted, _is_eligible,
+# _read_score.
 # Copyright 2004-2025 the Pacemaker project contributors, GPL-2.0-or-later. Changed in 2026-2027. See NOTICE.
 """Decides which instances of a clone are promoted. See "Promotion" in docs/dev/scheduler/placement.md."""
 
@@ -11,7 +12,7 @@ from functools import reduce
 from quorate.model.cib.status_marks import STILL_POSSIBLY_RUNNING_ATTRIBUTE
 from quorate.model.values import INFINITY, add_scores, score_or_zero
 
-from ..cluster import Cause, Cluster, Node, Resource, Role
+from ..cluster import Cause, Cluster, Node, Reason, Resource, Role
 from ..cluster.queries import current_node, current_role, primitives_below, replicas_of
 from .base import is_frozen
 from .decisions import Decisions, Problem
@@ -43,10 +44,11 @@ def sum_agent_scores(decisions: Decisions, instance: Resource, nodes: Iterable[N
 
 def rank_for_promotion(
     decisions: Decisions, dependents: PreferenceGraph, clone: Resource
-) -> tuple[Mapping[Resource, int], Scores]:
-    """Return the final promotion score of each instance, best first, and the clone's new scores."""
+) -> tuple[Mapping[Resource, int], Scores, Mapping[Resource, Sequence[Reason]]]:
+    """Return the final promotion score of each instance, best first, the clone's new scores, and the claims' terms."""
     nodes = {instance: node for instance in clone.children if (node := decisions.node_of(instance))}
-    claims = {instance: _compute_claim(decisions, instance, node) for instance, node in nodes.items()}
+    terms = {instance: _list_claim_terms(decisions, instance, node) for instance, node in nodes.items()}
+    claims = {instance: _sum_terms(terms[instance]) for instance in nodes}
     scores = decisions.scores[clone]
     if clone.is_bundled:
         scores = Scores({replica.node: 0 for replica in replicas_of(clone.top_with_bundle) if replica.node})
@@ -59,7 +61,7 @@ def rank_for_promotion(
         finals[instance] = claim if claim < 0 or is_fixed else scores.by_node[nodes[instance]]
     ranking = sort_instances(decisions, dependents, dict.fromkeys(clone.children, 0) | claims)
     ranking.sort(key=lambda rsc: (-finals[rsc], current_role(rsc) is not Role.PROMOTED, not rsc.running_on))
-    return {instance: finals[instance] for instance in ranking}, scores
+    return {instance: finals[instance] for instance in ranking}, scores, terms
 
 
 def select_promoted(decisions: Decisions, clone: Resource, ranking: Mapping[Resource, int]) -> list[Resource]:
@@ -89,25 +91,35 @@ def _owns_score(part: Resource, node: Node) -> bool:
     return any(peer.definition is part.definition and node.index in peer.known_on for peer in primitives_below(clone))
 
 
-def _compute_claim(decisions: Decisions, instance: Resource, node: Node) -> int:
+def _list_claim_terms(decisions: Decisions, instance: Resource, node: Node) -> list[Reason]:
     """Return the instance's own case for promotion on its node. A role that is already dictated settles it."""
     role = decisions.role_of(instance)
     if role is Role.PROMOTED:
-        return INFINITY
+        return [Reason(Cause.TARGET_ROLE, role, node.index, INFINITY)]
     may_stay = node in instance.running_on and all(rsc.managed and not rsc.role_limit for rsc in instance.children)
     if role is Role.UNPROMOTED or (role is Role.STOPPED and not may_stay):
-        return -INFINITY
-    return _add_constraints(decisions, instance, node, sum_agent_scores(decisions, instance, [node]).get(node, -1))
+        return [Reason(Cause.TARGET_ROLE, role, node.index, -INFINITY)]
+    scores = sum_agent_scores(decisions, instance, [node])
+    agent_term = Reason(Cause.PROMOTION, instance if scores else None, node.index, scores.get(node, -1))
+    return [agent_term, *_list_constraint_terms(decisions, instance, node)]
 
 
-def _add_constraints(decisions: Decisions, instance: Resource, node: Node, score: int) -> int:
-    """Return the score, plus what locations and primaries contribute to the instance's promotion."""
+def _list_constraint_terms(decisions: Decisions, instance: Resource, node: Node) -> list[Reason]:
+    """Return what locations and primaries contribute to the instance's promotion."""
     problem, top = decisions.problem, instance.top_with_bundle
-    locations = problem.constraints.locations.get(top, ())
-    terms = [location.scores.get(node, 0) for location in locations if location.role is Role.PROMOTED]
+    terms = [
+        Reason(Cause.LOCATION, location.id, node.index, location.scores.get(node, 0))
+        for location in problem.constraints.locations.get(top, ())
+        if location.role is Role.PROMOTED
+    ]
     for colocation in problem.followed[top]:
-        terms += list_promotion_terms(decisions, colocation, decisions.host_of(instance) or node)
-    return reduce(add_scores, terms, score)
+        scores = list_promotion_terms(decisions, colocation, decisions.host_of(instance) or node)
+        terms += [Reason(Cause.COLOCATION, colocation, node.index, score) for score in scores]
+    return terms
+
+
+def _sum_terms(terms: Sequence[Reason]) -> int:
+    return reduce(add_scores, [term.score for term in terms]) if terms else 0
 
 
 def _add_role_demands(decisions: Decisions, dependents: PreferenceGraph, clone: Resource, scores: Scores) -> Scores:
@@ -116,12 +128,10 @@ def _add_role_demands(decisions: Decisions, dependents: PreferenceGraph, clone: 
     for replica in replicas_of(top):
         if replica.node and (host := decisions.node_of(replica.container)):
             hosts[replica.node] = host
-    table = scores.by_node
     receiver = Receiver(decisions, dependents, keeps_nodes_open=True, excluded=clone, hosts=hosts)
     for tie in problem.influencing[top]:
         if tie.primary_role is Role.PROMOTED:
-            table = receiver.add(table, dependents.find(decisions, tie))
-    scores = scores.replace(table, Cause.PROMOTION)
+            scores = scores.replace(receiver.add(scores.by_node, dependents.find(decisions, tie)), Cause.PROMOTION, tie)
     for need in problem.constraints.tickets.get(top, ()):
         if need.role is Role.PROMOTED and not need.is_met:
             scores = scores.ban(problem.cluster.nodes, Cause.PROMOTION, need.id)
@@ -135,7 +145,7 @@ def _is_eligible(decisions: Decisions, instance: Resource) -> bool:
         return False
     # An unmanaged member has settled the claim, but the constraints still bind the other members.
     is_mixed = decisions.role_of(instance) is Role.PROMOTED and any(member.managed for member in instance.children)
-    return not is_mixed or _add_constraints(decisions, instance, node, 0) >= 0
+    return not is_mixed or _sum_terms(_list_constraint_terms(decisions, instance, node)) >= 0
 
 
 def _can_be_promoted(decisions: Decisions, rsc: Resource) -> bool:

@@ -44,6 +44,8 @@ class Placement(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     assignments: Mapping[Resource, Assignment]  # Every primitive has one. They are in the order of the decisions.
     collective_scores: Mapping[Resource, Scores]  # The scores of groups, clones and bundles.
     promotion_scores: Mapping[Resource, int]  # By instance of a promotable clone, in the order of their rank.
+    # The terms of the claim of each of them that has a node. The agent's term has no subject if it has set no score.
+    promotion_claims: Mapping[Resource, Sequence[Reason]]
     remaining_capacity: Mapping[Node, Mapping[str, int]]
     awaited_clones: Sequence[Resource]  # The next start of one of these may change the placement.
 

@@ -50,7 +50,23 @@ SENTENCES: Mapping[str, str] = {
     "cluster-nodes-only": "it cannot run on a remote or guest node",
     "asymmetric": "{subject} is off, and no location allows the node",  # an opt-in cluster
     "utilization": "the node has no capacity left (utilization){detail}",
-    "promotion": "chosen for promotion{points}",
+    "promotion": "its agent's promotion score{points}",
+    # The parts of an instance's total for promotion. In the first two, {subject} is the agent's node attribute.
+    "promotion-attribute": "its agent's promotion score, in the attribute {subject}{points}",
+    "promotion-unscored": "its agent has set no promotion score in the attribute {subject}{points}",
+    "promotion-dependent": (
+        "the preferences of {resource}, which is colocated with the promoted instance by {subject}{points}"
+    ),
+    "promotion-neighbour": "the promotion score of {resource} on the same node{points}",
+    "promotion-target-role": "target-role of {resource} keeps it unpromoted{points}",
+    "promotion-fixed": "the cluster may not change its role now{points}",
+    # Why an instance is not promoted although its total is not negative.
+    "promotion-tie": "the instance on {node} has the same total, and is promoted already",
+    "promotion-taken": "{resource} on {node} ranks higher, and no further instance may be promoted",
+    "promotion-limit": "{subject} of {resource} is 0",
+    "promotion-incomplete": "its member {resource} does not run",
+    "promotion-held": "the cluster holds its promotion back, because another instance may be or stay promoted",
+    "promotion-stickiness": "its own resource-stickiness keeps it on this node, but does not count for the promotion",
     "no-node": "no node may run it (see below)",
     "connection": "the cluster connects to {resource}",
     "needs": "it needs {resource}, and that does not run: {cause}",
@@ -99,6 +115,7 @@ SENTENCES: Mapping[str, str] = {
     "if-standby": "if {node} were put in standby",
     "if-online": "if {node} were online",
     "if-preferred": "if the score of {resource} on {node} were higher by {score}",
+    "if-promotion-preferred": "if the total of {resource} for promotion on {node} were higher by {score}",
     "if-quorum": "if the cluster had quorum",
     # this and the next: the resource would run after some time, without any change
     "by-itself": "automatically, in {seconds} s",
