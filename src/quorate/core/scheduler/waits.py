@@ -12,7 +12,7 @@ from .order.providers import find_kept_providers
 from .outcome import primitives, will_run
 from .pipeline import Schedule
 from .placement import capacity, readiness
-from .steps.terms import PHASE_ENDS
+from .steps.terms import PHASE_ENDS, Step
 
 
 def find_unmet_orders(result: Schedule, rsc: Resource) -> Iterator[tuple[Order, Resource]]:
@@ -52,18 +52,31 @@ def format_start_obstacle(result: Schedule, rsc: Resource) -> str | None:
 
 def find_start_prerequisites(result: Schedule, rsc: Resource) -> Iterator[Node | Resource]:
     """Yield the nodes that are fenced and the connections that are started before the primitive starts."""
+    for step in _list_steps_before_start(result, rsc):
+        if step.task == "stonith" and step.node is not None:
+            yield step.node
+        elif step.task == "start" and step.resource is not None and step.resource.is_remote_connection:
+            yield step.resource
+
+
+def find_earlier_action(result: Schedule, rsc: Resource) -> tuple[Resource, str] | None:
+    """Return another service's primitive and its operation that must finish before this one starts. Probes are left out."""
+    for step in _list_steps_before_start(result, rsc):
+        other = step.resource
+        if other is not None and other.top is not rsc.top and not step.is_pseudo and step.task != "monitor":
+            return other, step.task
+    return None
+
+
+def _list_steps_before_start(result: Schedule, rsc: Resource) -> Iterator[Step]:
     pending = result.plan.taken(rsc, "start")
     visited = set(pending)
     while pending:
         for step in result.plan.inputs[pending.pop()]:
-            if step in visited:
-                continue
-            visited.add(step)
-            pending.append(step)
-            if step.task == "stonith" and step.node is not None:
-                yield step.node
-            elif step.task == "start" and step.resource is not None and step.resource.is_remote_connection:
-                yield step.resource
+            if step not in visited:
+                visited.add(step)
+                pending.append(step)
+                yield step
 
 
 def find_blocked_dependent(result: Schedule, rsc: Resource) -> Resource | None:

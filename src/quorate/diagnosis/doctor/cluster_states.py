@@ -28,7 +28,7 @@ from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.prospects import Prospects, assess, promotion_score_on
 from quorate.core.scheduler.sightings import list_confirmed_nodes
 from quorate.core.scheduler.stop_causes import StopKind, rank_stop_causes
-from quorate.core.scheduler.waits import find_awaited_service
+from quorate.core.scheduler.waits import find_awaited_service, find_earlier_action, find_start_prerequisites
 from quorate.model.cib import Cib
 from quorate.model.cib.fencing_needs import fencing_needs
 from quorate.model.cib.off_hours import OffHours
@@ -276,7 +276,7 @@ def placement_obstacle(states: ClusterStates, rsc: Resource) -> LocalizedText:
         if any(part in states.prospects.constraints.refused for part in primitives_of(rsc)):
             return say("cluster.unprotected")
     if cause is None:
-        return format_planned_start(states, rsc)
+        return _format_planned_start(states, rsc)
     if cause.kind is StopKind.SHUTDOWN_LOCK and cause.node is not None:
         return say("cluster.shutdown-locked", node=cause.node.name)
     if cause.kind is StopKind.BANNED:
@@ -345,28 +345,59 @@ def _unpromoted_reason(states: ClusterStates, rsc: Resource) -> LocalizedText:
     )
 
 
-def format_planned_start(states: ClusterStates, rsc: Resource) -> LocalizedText:
-    """Return a message if the cluster is about to start this service, or else ""."""
-    if any(wait.blocks_all_starts for wait in states.reply.wait_reasons) and not states.needs.exempt_ids:
+def is_start_planned(states: ClusterStates, rsc: Resource) -> bool:
+    """Return whether the cluster means to start this service, now or after something else."""
+    return bool(_planned_parts(states, rsc))
+
+
+def _format_planned_start(states: ClusterStates, rsc: Resource) -> LocalizedText:
+    """Return when the cluster will start this service, or "" if that is not known.
+
+    A plan assumes that each earlier step succeeds, and knows nothing of the manager's waits. So nothing is in the way
+    only if the start has no earlier step, no node is lost, and the cluster waits for nothing.
+    """
+    part = next(iter(_planned_parts(states, rsc)), None)
+    if part is None:
         return ""
-    if states.needs.exempt_ids and any(wait.code == "takeover" for wait in states.reply.wait_reasons):
-        return ""  # The failover is postponed. The status does not show that, so the plan would be wrong.
-    is_exempt = all(states.needs.is_exempt(part.id) for part in primitives_of(rsc))
-    if not is_exempt and any(wait.code == "unproven" for wait in states.reply.wait_reasons):
-        return ""  # Without fencing, the plan assumes that the lost node is off.
-    if states.cluster.fencing_enabled and any(node.is_remote and node.unclean for node in states.cluster.ordered_nodes):
-        return ""  # The plan assumes that the remote node gets fenced.
-    if not states.needs.exempt_ids and any(node.presence == "unseen" for node in states.reply.nodes):
-        return ""  # That node must join or be fenced first.
-    messages = (wait.localized_text for wait in states.reply.wait_reasons)
-    if any(message is not None and message.code == "manager.unprobed-remote" for message in messages):
+    plan = states.next_plan
+    if (node := final_node(plan, part)) is None:
+        service = find_awaited_service(plan, part)
+        return "" if service is None else say("healing.awaits", resource=service.id)
+    if targets := tuple(target.name for target in find_start_prerequisites(plan, part) if isinstance(target, Node)):
+        return say("healing.after-fencing", node=node.name, nodes=targets)
+    if (action := find_earlier_action(plan, part)) is not None:
+        return say("healing.after-action", node=node.name, resource=action[0].history_id, operation=action[1])
+    if states.reply.wait_reasons or states.lost_nodes:
         return ""
+    return say("cluster.starts-soon", node=node.name, dc=states.reply.dc or states.reply.node)
+
+
+def _planned_parts(states: ClusterStates, rsc: Resource) -> list[Resource]:
+    """Return the stopped primitives that the next plan starts, or else the first one if it awaits a clone."""
+    if not _is_plan_reliable(states, rsc):
+        return []
     stopped_ids = [part.id for part in primitives_of(rsc) if not part.running_on and part.kind is PRIMITIVE]
     parts = [part for name in stopped_ids if (part := states.next_plan.cluster.resource_by_id.get(name))]
-    node = next((host.name for part in parts if (host := final_node(states.next_plan, part))), "")
-    if not node and parts and (service := find_awaited_service(states.next_plan, parts[0])) is not None:
-        return say("healing.awaits", resource=service.id)
-    return say("cluster.starts-soon", node=node, dc=states.reply.dc or states.reply.node) if node else ""
+    return [part for part in parts if final_node(states.next_plan, part)] or [
+        part for part in parts[:1] if find_awaited_service(states.next_plan, part) is not None
+    ]
+
+
+def _is_plan_reliable(states: ClusterStates, rsc: Resource) -> bool:
+    """Return whether the manager would execute for this service what the scheduler makes of the status."""
+    if any(wait.blocks_all_starts for wait in states.reply.wait_reasons) and not states.needs.exempt_ids:
+        return False
+    if states.needs.exempt_ids and any(wait.code == "takeover" for wait in states.reply.wait_reasons):
+        return False  # The failover is postponed. The status does not show that, so the plan would be wrong.
+    is_exempt = all(states.needs.is_exempt(part.id) for part in primitives_of(rsc))
+    if not is_exempt and any(wait.code == "unproven" for wait in states.reply.wait_reasons):
+        return False  # Without fencing, the plan assumes that the lost node is off.
+    if states.cluster.fencing_enabled and any(node.is_remote and node.unclean for node in states.cluster.ordered_nodes):
+        return False  # The plan assumes that the remote node gets fenced.
+    if not states.needs.exempt_ids and any(node.presence == "unseen" for node in states.reply.nodes):
+        return False  # That node must join or be fenced first.
+    messages = (wait.localized_text for wait in states.reply.wait_reasons)
+    return not any(message is not None and message.code == "manager.unprobed-remote" for message in messages)
 
 
 def untried_nodes(states: ClusterStates, rsc: Resource) -> tuple[str, ...]:

@@ -27,7 +27,7 @@ from .cluster_states import (
     failure_reason,
     failures_of,
     format_failures,
-    format_planned_start,
+    is_start_planned,
     placement_obstacle,
     primitives_of,
     select_failure,
@@ -195,7 +195,7 @@ def _is_under_way(states: ClusterStates, rsc: Resource) -> bool:
 
 
 def _will_start(states: ClusterStates, rsc: Resource) -> bool:
-    return not states.lost_nodes and bool(format_planned_start(states, _responsible_member(rsc)))
+    return not states.lost_nodes and is_start_planned(states, _responsible_member(rsc))
 
 
 def _has_given_up(states: ClusterStates, rsc: Resource) -> bool:

@@ -12,4 +12,6 @@ SENTENCES: Mapping[str, str] = {
     "service-down": "未发现 {resource} 在 {node} 上运行",
     "service-unstable": "{resource} 曾在 {node} 上失败，此后尚未在那里稳定运行",
     "awaits": "{resource} 运行后它会立即启动",
+    "after-fencing": "只有在隔离 {nodes} 之后，它才能在 {node} 上启动",
+    "after-action": "只有在 {resource} 的 {operation} 完成之后，它才能在 {node} 上启动",
 }

@@ -1,4 +1,4 @@
-"""What the status, the doctor and `explain` say about harmless services that heal by themselves."""
+"""What the status, the doctor and `explain` say about services that start or heal by themselves."""
 
 from __future__ import annotations
 
@@ -12,4 +12,6 @@ SENTENCES: Mapping[str, str] = {
     "service-down": "{resource} is not seen to run on {node}",
     "service-unstable": "{resource} has failed on {node}, and has not run steadily there since",
     "awaits": "it starts as soon as {resource} runs",
+    "after-fencing": "It can start on {node} only after the fencing of {nodes}",
+    "after-action": "It can start on {node} only after the {operation} of {resource}",
 }
