@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 from msgspec.structs import replace
 
+from quorate.analysis.whatif.coverage import find_in_report
 from quorate.analysis.whatif.reenactment import reenact
 from quorate.analysis.whatif.script import ExternalEvent, ExternalEventKind
 from quorate.cli import what_if
@@ -127,7 +128,7 @@ def reports(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
 
 
 def answer(path: Path, change: str) -> list[str]:
-    return list(what_if.format_what_if(path, change, "last"))
+    return list(what_if.format_comparison(what_if.compare_outcomes(find_in_report(path, "last"), change)))
 
 
 def row(lines: list[str], begins: str) -> str:

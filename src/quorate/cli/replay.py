@@ -219,7 +219,7 @@ def start_replay(path: Path, time_text: str | None, only_node: str | None, comma
     nodes = (
         NodeReplay(node=node, state="not-recorded", notes=(f"== {node}: nothing is recorded of that time",))
         if segment is None
-        else _replay_node(segment, moment_ns, command, is_last=segment is recordings.segments_by_node[node][-1])
+        else _replay_node(segment, moment_ns, command, recordings.segments_by_node[node])
         for node, segment, moment_ns in _segments_at(recordings, reference_node, at_ns, only_node)
     )
     return Replay(
@@ -299,7 +299,9 @@ def _segments_at(
         yield node, sources.segment_at(segments, moment_ns), moment_ns
 
 
-def _replay_node(segment: RecordingSegment, until_ns: int, command: str | None, *, is_last: bool) -> NodeReplay:
+def _replay_node(
+    segment: RecordingSegment, until_ns: int, command: str | None, segments: Sequence[RecordingSegment]
+) -> NodeReplay:
     """Replay one node up to a moment, and return its state or the output of the command."""
     header, notes = segment.header, []
     if header.release != FULL_VERSION:
@@ -316,8 +318,8 @@ def _replay_node(segment: RecordingSegment, until_ns: int, command: str | None, 
     notes.append(f"== {header.node} at {time_of_day}: {format_exactness(player)}")
     if player.problem:
         notes.append(f"! {player.problem}")
-    elif is_last and until_ns - player.wall_ns > RECORDING_GAP_WARNING_NS:
-        notes.append(f"! nothing of it is recorded after {time_of_day}: perhaps it had lost its power")
+    elif gap := _format_gap(segment, segments, player.wall_ns, until_ns):
+        notes.append(gap)
     if player.is_between_views:
         notes.append(
             "! the membership is changing: the node has not agreed on a state with the others yet, so quorum and DC are not final"
@@ -336,6 +338,24 @@ def _replay_node(segment: RecordingSegment, until_ns: int, command: str | None, 
         output=output,
         exit_code=exit_code,
     )
+
+
+def _format_gap(
+    segment: RecordingSegment, segments: Sequence[RecordingSegment], replayed_ns: int, until_ns: int
+) -> str:
+    """Return a warning if the node recorded nothing at the requested moment, so that an earlier state is shown."""
+    since = format_time_of_day(replayed_ns)
+    following = next((later for later in segments if later.header.wall_ns > until_ns), None)
+    if following is not None and sources.begins_with_start(following) and sources.end_time_ns(segment) < until_ns:
+        return (
+            f"! nothing of it is recorded from {since} until it started again at "
+            f"{format_time_of_day(following.header.wall_ns)}: this is its last state, and only other nodes saw the rest"
+        )
+    if until_ns - replayed_ns > RECORDING_GAP_WARNING_NS:
+        has_ended = following is None and sources.end_time_ns(segment) < until_ns
+        cause = "had lost its power" if has_ended else "was idle, or hung"
+        return f"! nothing of it is recorded after {since}: perhaps it {cause}"
+    return ""
 
 
 def _split_command(command: str) -> list[str]:

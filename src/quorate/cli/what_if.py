@@ -9,26 +9,31 @@ events, such as the loss of a node, form an `IncidentScript`, which the simulato
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Literal
 
 import click
 import msgspec
 
-from quorate.analysis.incidents.recorded import LAST, select_recorded
+from quorate.analysis.incidents.recorded import LAST
 from quorate.analysis.replay.player import CheckpointError, SegmentPlayer
-from quorate.analysis.replay.sources import find_recordings, segment_at
 from quorate.analysis.replay.terminal import format_date_time, print_lines
 from quorate.analysis.whatif import changes
+from quorate.analysis.whatif.coverage import Account, find_in_cluster, find_in_report
+from quorate.analysis.whatif.outcomes import (
+    IncidentOutcome,
+    do_times_agree,
+    format_outcome,
+    outcome_differences,
+    outcome_from_facts,
+)
 from quorate.analysis.whatif.reenactment import FOREVER_NS, AssumedDurations, ReenactmentError, reenact
 from quorate.analysis.whatif.script import ExternalEventKind, IncidentScript, build_script
 from quorate.core.incidents.availability import find_interruptions
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.incidents import Fact, FactKind, Interruption
 from quorate.model.state import durations
 from quorate.model.state.durations import ActionStats, DurationsByAction
-from quorate.simulation.services import primitive_id
 from quorate.tools.command_line.staging import with_quorate_error_prefix
 from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
@@ -36,85 +41,6 @@ from quorate.tools.invocation import invocation_from_process
 
 from .json_output import json_option, print_json
 from .replay import local_recording_dir
-
-
-class IncidentOutcome(msgspec.Struct, frozen=True):
-    """The outcome of a real or simulated incident."""
-
-    fenced_nodes: tuple[str, ...]  # the fenced nodes, in order
-    failed_actions: frozenset[tuple[str, str, str]]  # (operation, primitive, node) of each failed action
-    final_nodes: dict[str, str]  # primitive -> the node on which it runs after its outage; "" if none
-    # primitive -> its minimum and maximum outage in ns; None: it has not recovered
-    outages_ns: dict[str, tuple[int, int] | None]
-
-
-def outcome_from_facts(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> IncidentOutcome:
-    final_nodes: dict[str, str] = {}
-    outages: dict[str, tuple[int, int] | None] = {}
-    for interruption in interruptions:
-        final_nodes[interruption.resource] = interruption.node
-        total_ns = outages.get(interruption.resource, (0, 0))
-        if interruption.until is None or total_ns is None:
-            outages[interruption.resource] = None
-        else:
-            outages[interruption.resource] = (
-                # the minimum: from when the outage was noticed
-                total_ns[0] + interruption.until - interruption.detected_at,
-                # the maximum: from when the service was last known to work
-                total_ns[1] + interruption.until - interruption.since,
-            )
-    return IncidentOutcome(
-        fenced_nodes=tuple(dict.fromkeys(fact.node for fact in facts if fact.kind is FactKind.FENCED)),
-        failed_actions=frozenset(
-            (fact.operation, primitive_id(fact.resource), fact.node)
-            for fact in facts
-            if fact.kind is FactKind.ACTION_FAILED and fact.operation != "monitor" and not fact.is_device
-        ),
-        final_nodes=final_nodes,
-        outages_ns=outages,
-    )
-
-
-def outcome_differences(real: IncidentOutcome, simulated: IncidentOutcome) -> Iterator[str]:
-    """Describe the differences between the real outcome and the simulated one."""
-    if real.fenced_nodes != simulated.fenced_nodes:
-        yield f"{_format_nodes_with_verb(real.fenced_nodes)} fenced, and in the simulator {_format_nodes_with_verb(simulated.fenced_nodes)}"
-    for operation, resource, node in sorted(real.failed_actions ^ simulated.failed_actions):
-        qualifier = (
-            "only in the simulator"
-            if (operation, resource, node) in simulated.failed_actions
-            else "not in the simulator"
-        )
-        yield f"{operation} of {resource} on {node} fails {qualifier}"
-    for resource in sorted(real.final_nodes.keys() | simulated.final_nodes.keys()):
-        real_node, simulated_node = real.final_nodes.get(resource), simulated.final_nodes.get(resource)
-        if real_node != simulated_node:
-            yield f"{resource} {_format_placement(real_node)}, and in the simulator it {_format_placement(simulated_node)}"
-
-
-def _format_nodes_with_verb(nodes: Sequence[str]) -> str:
-    return f"{', '.join(nodes)} {'was' if len(nodes) == 1 else 'were'}" if nodes else "nobody was"
-
-
-def _format_placement(node: str | None) -> str:
-    return "was not touched" if node is None else f"came to run on {node}" if node else "stayed down"
-
-
-def format_outcome(result: IncidentOutcome) -> tuple[str, str]:
-    """Return the texts for the outages and for the fenced nodes."""
-    parts = [f"{name} {_format_outage(outage_ns)}" for name, outage_ns in result.outages_ns.items()]
-    return ", ".join(parts) or "nothing", ", then ".join(result.fenced_nodes) or "none"
-
-
-def _format_outage(outage_ns: tuple[int, int] | None) -> str:
-    """Format an outage in whole seconds. It can be a range, because a service may have died some time before its
-    monitor noticed.
-    """
-    if outage_ns is None:
-        return "until the end"
-    min_seconds, max_seconds = (f"{ns / SECOND:.0f}" for ns in outage_ns)
-    return f"{max_seconds} s" if min_seconds == max_seconds else f"{min_seconds} to {max_seconds} s"
-
 
 TIMEOUT_OVERRUN_NS = SECOND  # a timed-out action is assumed to have needed at least this much longer
 
@@ -128,6 +54,10 @@ class OutcomeRow(msgspec.Struct, frozen=True):
     outcome: IncidentOutcome
 
 
+_ASSUMED_LOSSES = {
+    ExternalEventKind.NODE_LOST: "had lost its power",
+    ExternalEventKind.NODE_HUNG: "hung, because it was not found off",
+}
 _CASE_SUFFIXES = {"was": " (was)", "new": "", "best": ", at best", "worst": ", at worst"}
 
 
@@ -135,60 +65,59 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True):
     """The outcomes of one incident with the old and the new value of an option."""
 
     started_at: int
+    recording_node: str
     option: str
+    real: IncidentOutcome
+    times_agree: bool  # The simulation with the old value has about the real downtimes.
     rows: list[OutcomeRow]
     assumptions: list[str]
 
 
-def format_what_if(
-    path: Path, change: str, time_text: str, past_durations: DurationsByAction | None = None
-) -> Iterator[str]:
-    """Yield the lines of the command's output. Raises CommandFailed."""
-    comparison = compare_outcomes(path, change, time_text, past_durations)
-    yield f"The incident of {format_date_time(comparison.started_at)} was re-enacted in the simulator, with the outcome that it had."
+def format_comparison(comparison: Comparison) -> Iterator[str]:
+    """Yield the lines of the command's output."""
+    heading = f"The incident of {format_date_time(comparison.started_at)} was re-enacted in the simulator"
+    if comparison.times_agree:
+        yield f"{heading}, with the outcome that it had."
+    else:
+        yield f"{heading}, with the same steps but OTHER TIMES than it had."
+        yield "Compare the simulated rows only with each other."
+    yield f"The first row is what really happened, as {comparison.recording_node} has recorded it."
     yield ""
-    yield from _format_table(comparison.option, comparison.rows)
+    yield from _format_table(comparison)
     yield from comparison.assumptions
 
 
 def comparison_document(comparison: Comparison) -> dict[str, object]:
     """Return the comparison for `--json`. The outage of a service that does not recover is null."""
-    rows = [
-        {
-            "value": row.value or None,
-            "case": row.case,
-            "fenced": row.outcome.fenced_nodes,
-            "outages": [
-                {
-                    "resource": name,
-                    "min_ms": None if outage_ns is None else outage_ns[0] // MILLISECOND,
-                    "max_ms": None if outage_ns is None else outage_ns[1] // MILLISECOND,
-                }
-                for name, outage_ns in row.outcome.outages_ns.items()
-            ],
-        }
-        for row in comparison.rows
-    ]
     return {
         "incident_at": comparison.started_at // SECOND,
+        "recorded_by": comparison.recording_node,
         "option": comparison.option,
-        "outcomes": rows,
+        "real": _outcome_document(comparison.real),
+        "times_agree": comparison.times_agree,
+        "outcomes": [
+            {"value": row.value or None, "case": row.case, **_outcome_document(row.outcome)} for row in comparison.rows
+        ],
         "assumptions": comparison.assumptions,
     }
 
 
-def compare_outcomes(
-    path: Path, change: str, time_text: str, past_durations: DurationsByAction | None = None
-) -> Comparison:
-    """Simulate the incident with the old and with the new value. Raises CommandFailed.
+def _outcome_document(outcome: IncidentOutcome) -> dict[str, object]:
+    outages = [
+        {
+            "resource": name,
+            "min_ms": None if outage_ns is None else outage_ns[0] // MILLISECOND,
+            "max_ms": None if outage_ns is None else outage_ns[1] // MILLISECOND,
+        }
+        for name, outage_ns in outcome.outages_ns.items()
+    ]
+    return {"fenced": outcome.fenced_nodes, "outages": outages}
 
-    `past_durations` has the durations of agent actions at other times.
-    """
-    recordings = find_recordings(path)
-    recording_node, incident, _ = select_recorded(recordings, time_text, None, None)
-    segment = segment_at(recordings.segments_by_node[recording_node], incident.started_at - 1)
-    if segment is None:
-        raise CommandFailed(Exit.NOSUCH, f"the recording of {recording_node} begins in the middle of the incident")
+
+def _read_script(account: Account) -> IncidentScript:
+    """Replay the recording up to the start of the incident, and return the script from there. Raises CommandFailed."""
+    incident, segment = account.incident, account.first_segment
+    assert segment is not None
     try:
         player = SegmentPlayer(segment)
     except CheckpointError as error:
@@ -197,15 +126,22 @@ def compare_outcomes(
         pass
     if player.problem:
         raise CommandFailed(Exit.DATAERR, player.problem)
-    scenario = build_script(incident, player.manager, invocation_from_process("quorate", []).zone())
+    return build_script(incident, player.manager, invocation_from_process("quorate", []).zone())
+
+
+def compare_outcomes(account: Account, change: str, past_durations: DurationsByAction | None = None) -> Comparison:
+    """Simulate the incident with the old and with the new value. Raises CommandFailed.
+
+    `past_durations` has the durations of agent actions at other times.
+    """
+    incident, scenario = account.incident, _read_script(account)
+    real_outcome = outcome_from_facts(incident.facts, incident.interruptions)
     variant = changes.make_variant(change, scenario.configuration, scenario.cib)
     assumed_durations_ns = {
         key: _minimum_duration_ns(scenario, key, past_durations or {}) for key in scenario.timed_out_actions
     }
     original_outcome = _simulate(scenario, assumed_durations_ns)
-    if mismatches := list(
-        outcome_differences(outcome_from_facts(incident.facts, incident.interruptions), original_outcome)
-    ):
+    if mismatches := list(outcome_differences(real_outcome, original_outcome)):
         raise CommandFailed(
             Exit.UNSATISFIED,
             f"the incident of {format_date_time(incident.started_at)} cannot be re-enacted: {'; '.join(mismatches)}",
@@ -225,8 +161,15 @@ def compare_outcomes(
             OutcomeRow(variant.value, "best", best_outcome),
             OutcomeRow(variant.value, "worst", worst_outcome),
         ]
-    assumptions = list(_format_assumptions(scenario, assumed_durations_ns))
-    return Comparison(started_at=incident.started_at, option=variant.option, rows=rows, assumptions=assumptions)
+    return Comparison(
+        started_at=incident.started_at,
+        recording_node=account.node,
+        option=variant.option,
+        real=real_outcome,
+        times_agree=do_times_agree(real_outcome, original_outcome),
+        rows=rows,
+        assumptions=list(_format_assumptions(scenario, assumed_durations_ns)),
+    )
 
 
 def _format_assumptions(scenario: IncidentScript, assumed_durations_ns: AssumedDurations) -> Iterator[str]:
@@ -234,8 +177,8 @@ def _format_assumptions(scenario: IncidentScript, assumed_durations_ns: AssumedD
         seconds = assumed_durations_ns[node, resource, operation] / SECOND
         yield f"{operation} of {resource} on {node} was cut off by its timeout. At best it needs {seconds:.0f} s, at worst it never ends."
     for event in scenario.external_events:
-        if event.kind is ExternalEventKind.NODE_LOST:
-            yield f"It is assumed that {event.node} had lost its power. A node that is only cut off goes on serving until it is fenced."
+        if (loss := _ASSUMED_LOSSES.get(event.kind)) is not None:
+            yield f"It is assumed that {event.node} {loss}. A node that is only cut off goes on serving until it is fenced."
 
 
 def _minimum_duration_ns(scenario: IncidentScript, key: tuple[str, str, str], past_durations: DurationsByAction) -> int:
@@ -257,9 +200,11 @@ def _simulate(scenario: IncidentScript, assumed_durations_ns: AssumedDurations) 
     return outcome_from_facts(facts, find_interruptions(facts))
 
 
-def _format_table(option: str, rows: list[OutcomeRow]) -> Iterator[str]:
+def _format_table(comparison: Comparison) -> Iterator[str]:
+    rows = comparison.rows
     cells = [
-        (option, "not served", "fenced"),
+        (comparison.option, "not served", "fenced"),
+        ("in reality", *format_outcome(comparison.real)),
         *(((row.value or "default") + _CASE_SUFFIXES[row.case], *format_outcome(row.outcome)) for row in rows),
     ]
     widths = [max(len(row[column]) for row in cells) for column in range(3)]
@@ -270,8 +215,13 @@ def _format_table(option: str, rows: list[OutcomeRow]) -> Iterator[str]:
 
 @click.command("what-if", context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("change", metavar="OPTION=VALUE")
-@click.option("--incident", default=LAST, metavar="TIME", help="The incident at that time (default: the last one).")
-@click.option("--recording", help="A report or a directory with recordings, instead of this node's.", metavar="PATH")
+@click.option(
+    "--incident",
+    default=LAST,
+    metavar="TIME",
+    help="The incident at that time, or with that ID (default: the last one).",
+)
+@click.option("--recording", help="A report or a directory with recordings, instead of the cluster's.", metavar="PATH")
 @json_option
 @with_quorate_error_prefix
 def what_if(change: str, incident: str, recording: str | None, as_json: bool) -> int:
@@ -279,12 +229,16 @@ def what_if(change: str, incident: str, recording: str | None, as_json: bool) ->
 
     OPTION is an option of the cluster (stonith-timeout=90s), of a resource (web.migration-threshold=1), or of an
     operation (pgsql.stop.timeout=40s). The incident is first simulated with the old setting. If that does not reproduce
-    what happened, there is no answer.
+    what happened, there is no answer. If this node has not recorded all of it, another node's recording is fetched.
     """
-    path = local_recording_dir(os.environ) if recording is None else Path(recording)
-    past_durations = stored.read_durations(path.parent) if recording is None else None
-    if as_json:
-        print_json(comparison_document(compare_outcomes(path, change, incident, past_durations)))
+    if recording is None:
+        directory = local_recording_dir(os.environ)
+        account = find_in_cluster(invocation_from_process("quorate", []), directory, incident)
+        comparison = compare_outcomes(account, change, stored.read_durations(directory.parent))
     else:
-        print_lines(format_what_if(path, change, incident, past_durations))
+        comparison = compare_outcomes(find_in_report(Path(recording), incident), change)
+    if as_json:
+        print_json(comparison_document(comparison))
+    else:
+        print_lines(format_comparison(comparison))
     return Exit.OK

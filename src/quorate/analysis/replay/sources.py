@@ -53,6 +53,10 @@ class FoundRecordings(msgspec.Struct):
             return
         self.segments_by_node.setdefault(header.node, []).append(RecordingSegment(name, data, header))
 
+    def sort(self) -> None:
+        for segments in self.segments_by_node.values():
+            segments.sort(key=lambda segment: (segment.header.wall_ns, segment.name))
+
 
 def find_recordings(path: Path) -> FoundRecordings:
     """Find the recordings in a report or a directory. Raises CommandFailed, with the first reason, if there is none."""
@@ -72,8 +76,7 @@ def find_recordings(path: Path) -> FoundRecordings:
     if not recordings.segments_by_node:
         detail = f" that can be read: {recordings.problems[0]}" if recordings.problems else ""
         raise CommandFailed(Exit.NOINPUT, f"{path} holds no recording{detail}")
-    for segments in recordings.segments_by_node.values():
-        segments.sort(key=lambda segment: (segment.header.wall_ns, segment.name))
+    recordings.sort()
     return recordings
 
 
@@ -131,6 +134,12 @@ def timed_events(segment: RecordingSegment) -> Iterator[tuple[int, moments.Recor
 def end_time_ns(segment: RecordingSegment) -> int:
     """Return the time of a segment's last event, by the node's clock."""
     return max((at for at, _ in timed_events(segment)), default=segment.header.wall_ns)
+
+
+def begins_with_start(segment: RecordingSegment) -> bool:
+    """Return whether the manager had just started, so that it has recorded nothing since the previous segment ended."""
+    kinds = (event.kind for _, event in timed_events(segment) if event.kind != moments.recorded_kind(ev.WallClock))
+    return next(kinds, None) == moments.recorded_kind(ev.ManagerStarted)
 
 
 def delivery_times(segment: RecordingSegment) -> DeliveryTimes:

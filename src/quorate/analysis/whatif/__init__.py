@@ -1,5 +1,6 @@
 """Shows what would have happened with another setting, by re-enacting a recorded incident in the simulated cluster.
 
-`script` extracts the external events from the recording, `changes` builds the alternative configuration, and
-`reenactment` runs the simulation. The command is in `cli/what_if`.
+`coverage` finds a recording of the incident, and `script` extracts the external events from it.
+`changes` builds the alternative configuration, `reenactment` runs the simulation, and `outcomes` compares the results.
+The command is in `cli/what_if`.
 """

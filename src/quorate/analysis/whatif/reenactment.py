@@ -30,7 +30,7 @@ from quorate.model.return_codes import OCF_ERROR, OCF_OK, OCF_PROMOTED
 from quorate.model.settings.agreed import SETTINGS_SET_ID
 from quorate.model.values import is_true
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
-from quorate.simulation.faults.nodes import PowerCut, ServiceDies
+from quorate.simulation.faults.nodes import MachinePause, PowerCut, ServiceDies
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.idle import busy_reason
 from quorate.simulation.observers import Observer
@@ -183,6 +183,12 @@ class _FactRecorder(Observer):
     def on_power_lost(self, node: str) -> None:
         self._add_fact(FactKind.NODE_LOST, node)
 
+    def on_paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
+        self._add_fact(FactKind.NODE_LOST, node)
+
+    def on_resumed(self, node: str) -> None:
+        self._add_fact(FactKind.NODE_REJOINED, node)
+
     def on_report(self, node: str, report: fx.Report) -> None:
         request_id = report.fields.get("request", "")
         if report.code == "fenced" and request_id not in self._seen_fence_requests:
@@ -230,7 +236,7 @@ def reenact(script: IncidentScript, assumed_ns: AssumedDurations, seed: int = 1)
     def on_event(event: ExternalEvent) -> None:
         if isinstance(event.change, entries.Change):
             recorder.on_change(event.change)
-        _apply_event(cluster, agents, event, awaits_fencing=recorder.awaits_fencing(event.node))
+        _apply_event(cluster, agents, event, recorder)
 
     for event in script.external_events:
         world.after(event.offset_ns, lambda event=event: on_event(event))  # type: ignore[misc]
@@ -325,16 +331,23 @@ def _await_idle(cluster: SimulatedCluster, least_ns: int = 0) -> None:
 
 
 def _apply_event(
-    cluster: SimulatedCluster, agents: _RecordedAgents, event: ExternalEvent, *, awaits_fencing: bool
+    cluster: SimulatedCluster, agents: _RecordedAgents, event: ExternalEvent, recorder: _FactRecorder
 ) -> None:
-    node = cluster.nodes.get(event.node)
+    node, awaits_fencing = cluster.nodes.get(event.node), recorder.awaits_fencing(event.node)
     match event.kind:
         case ExternalEventKind.NODE_LOST if node is not None:
             PowerCut(node=node.name, is_unplugged=True).inject(cluster)
-        case ExternalEventKind.NODE_REJOINED if node is not None and node.machine.is_on:
+        case ExternalEventKind.NODE_HUNG if node is not None:
+            MachinePause(node=node.name, duration_ns=FOREVER_NS).inject(cluster)
+        case ExternalEventKind.NODE_RESUMED if node is not None and node.machine.is_on and node.is_paused:
+            node.resume()
+            recorder.on_resumed(node.name)
+        case ExternalEventKind.NODE_REJOINED | ExternalEventKind.NODE_RESUMED if (
+            node is not None and node.machine.is_on
+        ):
             # In the real incident the node was already fenced, but here it is not yet. Let it boot after its fencing.
             node.is_unplugged = False
-        case ExternalEventKind.NODE_REJOINED if node is not None:
+        case ExternalEventKind.NODE_REJOINED | ExternalEventKind.NODE_RESUMED if node is not None:
             node.is_unplugged = False
             node.boot()
             node.is_unplugged = not awaits_fencing  # After a late fencing, it must boot again.

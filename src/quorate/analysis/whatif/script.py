@@ -8,7 +8,7 @@ each action. It does not have the cluster's response, because the simulation pro
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
@@ -21,14 +21,17 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.dates.zones import LocalTime, Zone
-from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
 from quorate.model.incidents import Fact, FactKind, Incident
 from quorate.model.return_codes import OCF_NOT_RUNNING
+from quorate.model.state.fencings import WATCHDOG_DEVICE
 from quorate.simulation.services import primitive_id
 
 
 class ExternalEventKind(enum.Enum):
-    NODE_LOST = "lost"  # a machine was lost unexpectedly
+    NODE_LOST = "lost"  # a machine lost its power
+    NODE_HUNG = "hung"  # a machine fell silent, and stayed on
+    NODE_RESUMED = "resumed"  # such a machine came back without a reboot
     NODE_REJOINED = "back"
     NODE_STOPPED = "stopped"  # an operator stopped the node
     SERVICE_DIED = "died"
@@ -120,7 +123,7 @@ def _external_events(incident: Incident) -> Iterator[ExternalEvent]:
         fact.node for fact in incident.facts if fact.kind is FactKind.NODE_REJOINED and not fact.has_rebooted
     }
     restarted_nodes &= {fact.node for fact in incident.facts if fact.kind is FactKind.NODE_LOST and fact.is_alive}
-    for fact in incident.facts:
+    for position, fact in enumerate(incident.facts):
         offset_ns = fact.at - incident.started_at
         match fact.kind:
             case FactKind.FENCING_REQUESTED:
@@ -128,13 +131,15 @@ def _external_events(incident: Incident) -> Iterator[ExternalEvent]:
             case FactKind.NODE_LOST | FactKind.NODE_REJOINED if fact.node in restarted_nodes:
                 continue
             case FactKind.NODE_LOST if fact.node not in fence_targets:
+                has_hung = _has_stayed_on(fact.node, incident.facts[position:])
                 yield ExternalEvent(
                     offset_ns=max(0, (fact.last_healthy_at or fact.at) - incident.started_at),
-                    kind=ExternalEventKind.NODE_LOST,
+                    kind=ExternalEventKind.NODE_HUNG if has_hung else ExternalEventKind.NODE_LOST,
                     node=fact.node,
                 )
             case FactKind.NODE_REJOINED:
-                yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.NODE_REJOINED, node=fact.node)
+                kind = ExternalEventKind.NODE_REJOINED if fact.has_rebooted else ExternalEventKind.NODE_RESUMED
+                yield ExternalEvent(offset_ns=offset_ns, kind=kind, node=fact.node)
             case FactKind.SHUTDOWN_REQUESTED:
                 yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.NODE_STOPPED, node=fact.node)
             case FactKind.COMMAND | FactKind.ATTRIBUTE if fact.change is not None:
@@ -146,6 +151,19 @@ def _external_events(incident: Incident) -> Iterator[ExternalEvent]:
                 )
             case _:
                 continue
+
+
+def _has_stayed_on(node: str, later_facts: Sequence[Fact]) -> bool:
+    """Return whether a lost node came back without a reboot, or a device had to switch it off.
+
+    A device reports no time if it has found the node off.
+    """
+    for fact in later_facts:
+        if fact.node == node and fact.kind is FactKind.NODE_REJOINED:
+            return not fact.has_rebooted
+        if fact.node == node and fact.kind is FactKind.FENCED:
+            return fact.duration_ns > 0 and fact.actor not in (SELF_FENCING_DEVICE, WATCHDOG_DEVICE)
+    return False
 
 
 def _action_results(incident: Incident) -> dict[tuple[str, str, str], tuple[RecordedResult, ...]]:
