@@ -28,6 +28,7 @@ import click
 
 from quorate.core.arbitration import disk_format, disk_majority, disk_timing
 from quorate.core.arbitration.disk_format import NO_SLOT, Fault, Letter, Record
+from quorate.core.arbitration.disk_lease import drift_adjusted_ms
 from quorate.core.arbitration.disk_majority import DiskEvidence
 from quorate.core.arbitration.disk_timing import PoisonPillEviction
 from quorate.host import clock, places
@@ -43,6 +44,7 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.words import LocalizedError, in_words
+from quorate.tools.node.node_files import is_manager_running
 
 from .json_output import json_option, print_json
 from .wrapper import config_option
@@ -125,17 +127,33 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
             disk_setup.reset_slot(context.path, context.settings.cluster, node, context.keys)
             click.echo(f"the slot of {slot} is new")
         else:
-            header = disk_setup.create_disk(
-                context.path, context.settings.cluster, context.node_ids, context.keys, force=force
-            )
-            cluster, slot_count = context.settings.cluster, len(context.node_ids)
-            click.echo(
-                f"{context.path}: quorum disk of cluster {cluster}, {slot_count} slots, blocks of {header.block_bytes} bytes"
-            )
+            _create_disk(context, force)
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
     return 0
+
+
+def _create_disk(context: _DiskContext, force: bool) -> None:
+    cluster, arbiter = context.settings.cluster, _running_arbiter_on(context)
+    lease_ms = 0 if arbiter is None else drift_adjusted_ms(arbiter.lease_ms, arbiter.drift_ppm)
+    header = disk_setup.create_disk(
+        context.path, cluster, context.node_ids, context.keys, force=force, former_lease_ms=lease_ms
+    )
+    slot_count = len(context.node_ids)
+    click.echo(
+        f"{context.path}: quorum disk of cluster {cluster}, {slot_count} slots, blocks of {header.block_bytes} bytes"
+    )
+    if arbiter is not None:
+        click.echo("next: `quorate reload` on each node that runs, one after the other")
+
+
+def _running_arbiter_on(context: _DiskContext) -> Arbiter | None:
+    """Return the arbiter that has this device, if quorate runs on this node."""
+    arbiter = next(
+        (disk.arbiter for disk in context.list_disks() if disk.path.resolve() == context.path.resolve()), None
+    )
+    return arbiter if arbiter is not None and is_manager_running(context.settings) else None
 
 
 @disk.command()
@@ -312,6 +330,8 @@ def check(config: str | None, arbiter: str, device: str | None, as_json: bool) -
         problems = _all_problems(context, quorum_disk)
     except OSError as error:
         problems = [f"{context.path}: cannot be read: {error.strerror}; check the disk and its cables"]
+    except DiskError as error:
+        problems = [str(error)]
     quorum_disk.file.close()
     if as_json:
         print_json({"device": str(context.path), "problems": problems})

@@ -286,7 +286,8 @@ def read_header(data: bytes, cluster: str, keys: Sequence[bytes], size: int) -> 
     """Decode the header from the first 8192 bytes of a disk (fewer if it is smaller). `size` is the size of the whole
     disk.
 
-    The second copy is used if the first is damaged or encrypted with another key.
+    The second copy is used if the first is blank, damaged or encrypted with another key. Neither is used if the other
+    holds something else (see `read_again`).
     """
     header = _decode_header_copy(data, cluster, keys)
     if isinstance(header, Fault):
@@ -295,6 +296,8 @@ def read_header(data: bytes, cluster: str, keys: Sequence[bytes], size: int) -> 
             if isinstance(second_copy, Header) and second_copy.block_bytes == block_bytes:
                 header = second_copy
                 break
+    if isinstance(header, Header) and read_again(data, header) is None:
+        return Fault(what=say("disk.header-overwritten"))
     if isinstance(header, Header) and size < disk_bytes(header.block_bytes):
         needed_bytes = disk_bytes(header.block_bytes)
         return Fault(
@@ -304,17 +307,21 @@ def read_header(data: bytes, cluster: str, keys: Sequence[bytes], size: int) -> 
 
 
 def read_again(data: bytes, previous: Header) -> Header | None:
-    """Decode the header of a disk that is being reopened. `previous` is the header from the last time it was open.
+    """Decode the header of a disk that had the header `previous`. The result includes any slots that were added since.
 
-    The result includes any slots that were added since. Return None if the disk was replaced or reinitialized.
+    Return None if it is no longer that disk. One blank or damaged copy is tolerated. Other data in either copy is not,
+    because a partition table or a RAID superblock replaces only one.
     """
-    offsets = [header_at(previous.block_bytes, copy) for copy in (0, 1)]
-    copies = [
-        _decode_header_copy(data[offset : offset + _CONTENT_BYTES], previous.cluster, (), (previous.key,))
-        for offset in offsets
-    ]
-    matching_headers = [header for header in copies if isinstance(header, Header) and header.disk == previous.disk]
-    return max((previous, *matching_headers), key=lambda header: len(header.nodes)) if matching_headers else None
+    headers = []
+    for copy in (0, 1):
+        offset = header_at(previous.block_bytes, copy)
+        block = data[offset : offset + previous.block_bytes]
+        header = _decode_header_copy(block, previous.cluster, (), (previous.key,))
+        if isinstance(header, Header) and header.disk == previous.disk:
+            headers.append(header)
+        elif any(block) and not (isinstance(header, Fault) and header.is_damaged):
+            return None
+    return max((previous, *headers), key=lambda header: len(header.nodes)) if headers else None
 
 
 def _decode_header_copy(

@@ -6,6 +6,9 @@ The disk has a header and one slot per node. A slot holds two copies of the node
 (`Letter`) that tells the node to self-fence. `disk_format` defines the on-disk format, and a `Fault` describes a block
 that could not be decoded.
 
+A device may be given to something else by mistake while it is open. So each write, and each read of the slots, needs a
+header that has just been read. Without it, the disk counts as failed, until that header is back.
+
 A hanging disk blocks only its own thread. The pending operation completes whenever the disk responds, and no other is
 issued until then. Block devices and files are opened with O_DIRECT and O_DSYNC. A file on a file system without
 O_DIRECT support is local to this machine, so all its users share the same cache.
@@ -32,6 +35,8 @@ from quorate.host.linux import ioctl
 
 _BLKSSZGET, _BLKPBSZGET = ioctl.request(0x12, 104), ioctl.request(0x12, 123)  # linux/fs.h
 BUFFER_BYTES = 1024 * 1024  # more than a quorum disk needs
+
+_HEADER_BYTES = 2 * max(disk_format.BLOCK_SIZES)  # both copies
 
 _FAILURES_MAX = 4  # after this many consecutive failures, the device is reopened
 
@@ -110,7 +115,8 @@ def _open(path: Path, writable: bool) -> int:
 class QuorumDisk:
     """A quorum disk whose header belongs to this cluster. All methods run in the disk's thread.
 
-    `keys` are the cluster's keys, oldest first. They may be replaced at any time.
+    `keys` are the cluster's keys, oldest first. They may be replaced at any time. Methods raise OSError, and DiskError
+    if the disk is gone or has lost its header.
     """
 
     def __init__(self, file: DiskFile, header: Header, keys: tuple[bytes, ...]) -> None:
@@ -122,8 +128,11 @@ class QuorumDisk:
         # so the next `write_record` rewrites the header.
         self._header_keys = keys[:1]
 
-    def write_record(self, slot: int, copy: int, record: Record) -> None:
+    def write_record(self, slot: int, copy: int, record: Record, *, follows_read: bool = False) -> None:
+        """Write one copy of a slot. `follows_read` means that `read_records` has just succeeded, which saves a read."""
         with self._device() as file:
+            if not follows_read:
+                self._confirm_header(file.read(0, _HEADER_BYTES))
             keys = self.keys
             if keys != self._header_keys:
                 write_header(file, self.header, keys)
@@ -142,7 +151,7 @@ class QuorumDisk:
         block_bytes, nodes = self.header.block_bytes, self.header.nodes
         with self._device() as file:
             data = file.read(0, disk_format.record_at(block_bytes, len(nodes), 0))
-        self.header = disk_format.read_again(data, self.header) or self.header
+            self._confirm_header(data)
         if len(self.header.nodes) > len(nodes):
             return self.read_records()
         records: list[Record | Fault] = []
@@ -154,6 +163,16 @@ class QuorumDisk:
             else:
                 records.append(Record(node_id=0, boot=disk_format.NO_BOOT))
         return tuple(records)
+
+    def _confirm_header(self, data: bytes) -> None:
+        """Adopt the header in `data`, the start of the device. Raises DiskError unless it is this disk's."""
+        header = disk_format.read_again(data, self.header)
+        if header is None:
+            raise DiskError(
+                f"{self.file.path}: is not the quorum disk that was here before, and is no longer written; if nothing "
+                "else uses it, run `quorate disk init --force` once, then `quorate reload` on each node"
+            )
+        self.header = header
 
     @contextlib.contextmanager
     def _device(self) -> Iterator[DiskFile]:
@@ -170,15 +189,11 @@ class QuorumDisk:
         """
         new_file = DiskFile(self.file.path)
         try:
-            header = disk_format.read_again(new_file.read(0, 8192), self.header)
-            if header is None:
-                raise DiskError(
-                    f"{new_file.path}: is not the quorum disk that was here before; connect that one, or restart quorate on this node"
-                )
+            self._confirm_header(new_file.read(0, _HEADER_BYTES))
         except (OSError, DiskError):
             new_file.close()
             raise
-        self.header, self.file, old_file = header, new_file, self.file
+        self.file, old_file = new_file, self.file
         old_file.close()
 
     def read_letter(self, slot: int) -> Letter | Fault | None:
@@ -190,6 +205,7 @@ class QuorumDisk:
 
     def write_letter(self, slot: int, poison_pill: Letter) -> None:
         """Write a poison pill to a slot."""
+        self._confirm_header(self.file.read(0, _HEADER_BYTES))
         self.file.write(
             disk_format.letter_at(self.header.block_bytes, slot),
             disk_format.encode_letter(poison_pill, slot, self.header),
@@ -206,7 +222,7 @@ def open_disk(path: Path, cluster: str, keys: tuple[bytes, ...], *, writable: bo
     """
     file = DiskFile(path, writable=writable)
     try:
-        header = disk_format.read_header(file.read(0, 8192), cluster, keys, file.size)
+        header = disk_format.read_header(file.read(0, _HEADER_BYTES), cluster, keys, file.size)
         if isinstance(header, Fault):
             raise DiskError(f"{path}: {header.text}")
         logical_sector_bytes, _ = file.sector_bytes()

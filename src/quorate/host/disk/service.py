@@ -303,15 +303,15 @@ class DiskService:
             self._spare_disks = self._machine.spare_disks
             self._liveness_writer.write_timestamp(self._healthy_at, self._spare_disks)
         for effect in effects:
-            self._perform(effect)
+            self._perform(effect, follows_read=isinstance(event, disk.DiskDone) and bool(event.slots))
 
-    def _perform(self, effect: disk.Effect) -> None:
+    def _perform(self, effect: disk.Effect, *, follows_read: bool) -> None:
         quorum_disk, slot = self._disk, self._slot
         assert quorum_disk is not None
         match effect:
             case disk.Write():
-                record, copy = effect.record, effect.copy
-                self._thread.put(effect.key, lambda: quorum_disk.write_record(slot, copy, record))
+                write = partial(quorum_disk.write_record, slot, effect.copy, effect.record, follows_read=follows_read)
+                self._thread.put(effect.key, write)
             case disk.ReadSlots():
                 self._thread.put(effect.key, lambda: quorum_disk.read_all(slot))
             case disk.Alarm():

@@ -58,9 +58,14 @@ def create_disk(
     keys: tuple[bytes, ...],
     *,
     force: bool = False,
+    former_lease_ms: int = 0,
     sleep: Callable[[float], None] = time.sleep,
 ) -> Header:
-    """Create a quorum disk on a device. `keys` are the cluster's keys, oldest first. Raises DiskError."""
+    """Create a quorum disk on a device. `keys` are the cluster's keys, oldest first. Raises DiskError.
+
+    A node may still hold the lease of a disk that was here until a moment ago, and the new disk will not show it. So the
+    header is written only after `former_lease_ms`.
+    """
     _refuse_busy_device(path)
     file = DiskFile(path)
     try:
@@ -84,6 +89,8 @@ def create_disk(
             nodes=nodes,
         )
         _write_slots(file, header, range(disk_format.SLOTS_MAX))
+        if former_lease_ms:
+            sleep(former_lease_ms / 1000)
         write_header(file, header, keys)
         return header
     except OSError as error:

@@ -313,7 +313,7 @@ def test_no_disk_process_and_a_broken_disk_are_silence_with_the_cause(house: Hou
     house.granted("n1")
     with open(house.place / "disk", "r+b") as file:
         file.truncate(0)
-    until(lambda: has_message(house.asked("n1", Operation.RENEW).detail, "disk.too-small"), house.logs)
+    until(lambda: "is not the quorum disk" in house.asked("n1", Operation.RENEW).detail, house.logs)
     assert house.asked("n1", Operation.ACQUIRE).verdict is Verdict.SILENT
 
 

@@ -25,6 +25,7 @@ SENTENCES: Mapping[str, str] = {
     "too-small": "过早结束：设备对法定磁盘来说太小；请增大它",
     "empty": "为空；`quorate disk init` 可将该设备建成法定磁盘",
     "no-block": "不是法定磁盘的块（有其他程序写入过）；`quorate disk init` 可将它建成法定磁盘",
+    "header-overwritten": "头部的一部分被其他数据覆盖；如果没有其他程序使用该设备，`quorate disk init --force` 可将它重建为法定磁盘",
     "other-format": "格式是 {version}，而本程序只支持 {known}；请在所有节点上使用相同的版本",
     "damaged": "已损坏（校验和不符）；确认该节点已关闭后，用 `quorate disk init --slot NODE` 重新建立该槽位",
     "malformed": "格式错误（其内容不属于此处）；确认该节点已关闭后，用 `quorate disk init --slot NODE` 重新建立该槽位",

@@ -47,6 +47,10 @@ SENTENCES: Mapping[str, str] = {
     "empty": "is empty; `quorate disk init` makes a quorum disk of the device",
     # the data is not in the quorum disk's format
     "no-block": "is no block of a quorum disk (something else has written here); `quorate disk init` makes it one",
+    "header-overwritten": (
+        "has other data in a part of its header; if nothing else uses the device, `quorate disk init --force` makes it "
+        "a quorum disk again"
+    ),
     "other-format": "has format {version} and this program knows {known} only; use the same version on all nodes",
     "damaged": "is damaged (its checksum does not fit); once that node is off, `quorate disk init --slot NODE` makes the slot anew",
     "malformed": (
