@@ -16,7 +16,6 @@ from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.live.connection import ManagerUnavailable, refusal_for_answer
 from quorate.console.live.submitter import _outcome_unknown_error
 from quorate.console.pages.language import Localizer
-from quorate.console.pages.overview import truncate
 from quorate.console.pages.proof import headline
 from quorate.console.pages.resource import format_reason
 from quorate.console.values import Answer, Fence, Move, Node, Reason, Resource, Status, Text, TimeLine
@@ -420,12 +419,6 @@ def test_when_the_manager_is_down_the_page_still_links_the_others() -> None:
 )
 def test_the_browser_chooses_the_language(accepted: str, language: str) -> None:
     assert language_of(accepted) == language
-
-
-def test_long_names_are_cut_by_their_width() -> None:
-    assert truncate("db1", 4) == "db1"
-    assert truncate("database", 5) == "data\u2026"
-    assert truncate("\u6570\u636e\u5e93\u96c6\u7fa4", 6) == "\u6570\u636e\u2026"
 
 
 def test_groups_in_clones_are_found() -> None:

@@ -82,6 +82,10 @@ def resource_icon(resource: Resource) -> IconName:
     )
 
 
+def node_icon(node: Node) -> IconName:
+    return "notice" if node.state == "online" and (node.is_standby or node.is_maintenance) else NODE_ICONS[node.state]
+
+
 def _has_failed(resource: Resource) -> bool:
     return bool(resource.failures) or any(map(_has_failed, resource.children))
 

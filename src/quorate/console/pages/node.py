@@ -14,8 +14,8 @@ from ..values import ConfirmOff, ConsoleAction, Fence, Maintenance, Node, Resour
 from ..web.elements import Element, element
 from . import actions, paths
 from .document import PageView, button, page_document, section, status_row
-from .marks import format_node_state_since, icon
-from .overview import node_icon, service_row
+from .marks import format_node_state_since, icon, node_icon
+from .overview import service_row
 
 NOTABLE_MEMORY_MIB = 512  # A service that needs less memory than this is not worth mentioning.
 

@@ -7,27 +7,25 @@ party that helps to decide quorum.
 
 from __future__ import annotations
 
-import unicodedata
 from collections.abc import Iterable, Sequence
 
 from quorate.model.messages.doctor_report import DoctorReport
 
 from ..reading.resources import is_service
-from ..values import Answer, Arbiter, Incident, Link, Maintenance, Node, Question, Resource, Status, Text
+from ..values import Answer, Arbiter, Incident, Maintenance, Node, Question, Resource, Text
 from ..web.elements import Child, Element, element
 from . import paths
+from .diagram import node_diagram
 from .doctor import doctor_section, qualify_verdict
 from .document import PageView, button, page_document, section, status_row
 from .marks import (
     ARBITER_ICONS,
     NODE_ICONS,
-    IconName,
     format_arbiter_state,
-    format_node_state,
     format_node_state_since,
     format_resource_state,
     icon,
-    icon_shape,
+    node_icon,
     resource_icon,
     resource_notes,
     urgency,
@@ -74,7 +72,7 @@ def overview_page(view: PageView, report: DoctorReport | None, *, may_see_doctor
             class_="columns",
         ),
         _past_incidents(view),
-        _cluster_actions(view) if view.may_act else None,
+        _cluster_actions(view),
         level=headline.level,
     )
 
@@ -138,14 +136,14 @@ def _note(view: PageView, note: Text) -> Element:
 
 
 def _cluster_actions(view: PageView) -> Element:
-    """Return the buttons for actions on the whole cluster."""
+    """Return the buttons for the whole cluster. A reader may open the results of a simulation."""
     turn_on = not view.status.is_maintenance
     text = view.i18n("pages.act-maintenance-all" if turn_on else "pages.act-maintenance-all-off")
     proof_button = button(view.i18n("pages.proof"), paths.proof())
     return element(
         "p",
         proof_button,
-        button(text, paths.action_preview(Maintenance(on=turn_on))),
+        button(text, paths.action_preview(Maintenance(on=turn_on))) if view.may_act else None,
         class_="choices end",
     )
 
@@ -270,13 +268,13 @@ NODES_SHOWN_MAX = 8
 
 def nodes_section(view: PageView) -> Element:
     i18n, status = view.i18n, view.status
-    has_diagram = _has_diagram(status)
+    diagram = node_diagram(view)
     sorted_nodes = sorted(status.nodes, key=lambda node: NODE_ICONS[node.state] != "error")
     visible_count = max(NODES_SHOWN_MAX, sum(node.state != "online" for node in sorted_nodes))
     collapsed_nodes = sorted_nodes[visible_count:] if len(sorted_nodes) > visible_count + 1 else []
     return section(
         i18n("pages.nodes"),
-        _diagram(view) if has_diagram else None,
+        diagram,
         element(
             "div",
             element(
@@ -291,14 +289,10 @@ def nodes_section(view: PageView) -> Element:
             )
             if collapsed_nodes
             else None,
-            class_="narrow" if has_diagram else None,
+            class_=None if diagram is None else "narrow",
         ),
         name="nodes",
     )
-
-
-def node_icon(node: Node) -> IconName:
-    return "notice" if node.state == "online" and (node.is_standby or node.is_maintenance) else NODE_ICONS[node.state]
 
 
 def _node_row(view: PageView, node: Node) -> Element:
@@ -335,105 +329,6 @@ def arbiters_section(view: PageView) -> Element | None:
         for arbiter in all_arbiters
     ]
     return section(view.i18n("pages.arbiters"), element("ul", rows, class_="rows"), name="arbiters")
-
-
-# The node diagram. The node that serves the page is on the left and its peers are on the right, with a line for each
-# link.
-
-
-DIAGRAM_PEERS_MAX = 6  # More would be an unreadable wall of boxes.
-_WIDTH, _BOX_WIDTH, _BOX_HEIGHT, _ROW_HEIGHT = 440, 150, 60, 84
-_LINK_SPACING = 16  # The distance between two links to the same node.
-_NAME_COLUMNS, _NAME_WIDTH = 12, 98
-
-
-def _has_diagram(status: Status) -> bool:
-    return any(node.is_here for node in status.nodes) and 1 < len(status.nodes) <= DIAGRAM_PEERS_MAX + 1
-
-
-def _diagram(view: PageView) -> Element:
-    local_node = next(node for node in view.status.nodes if node.is_here)
-    peers = [node for node in view.status.nodes if not node.is_here]
-    height = len(peers) * _ROW_HEIGHT
-    links = [
-        _link_curves(
-            peer, [link for link in view.status.links if link.peer == peer.name], height / 2, _row_centre_y(number)
-        )
-        for number, peer in enumerate(peers)
-    ]
-    return element(
-        "svg",
-        links,
-        _node_box(view, local_node, 1, height / 2),
-        [_node_box(view, peer, _WIDTH - _BOX_WIDTH - 1, _row_centre_y(number)) for number, peer in enumerate(peers)],
-        class_="picture wide",
-        viewBox=f"0 0 {_WIDTH} {height}",
-        width=_WIDTH,
-        height=height,
-        role="group",
-        aria_label=view.i18n("pages.picture"),
-    )
-
-
-def _row_centre_y(number: int) -> float:
-    return (number + 0.5) * _ROW_HEIGHT
-
-
-def _node_box(view: PageView, node: Node, x: float, centre_y: float) -> Element:
-
-    top = centre_y - _BOX_HEIGHT / 2
-    state = format_node_state(view.i18n, node)
-    return element(
-        "a",
-        element("title", f"{node.name}: {state}"),
-        element("rect", x=x, y=top, width=_BOX_WIDTH, height=_BOX_HEIGHT, rx=10, class_="box"),
-        element("g", icon_shape(node_icon(node)), transform=f"translate({x + 12} {top + 10}) scale(0.9)"),
-        _fitted_name(node.name, x + 38, top + 25),
-        element("text", truncate(state, _NAME_COLUMNS + 4), x=x + 38, y=top + 45, class_="soft"),
-        href=paths.node(node.name),
-    )
-
-
-def _fitted_name(name: str, x: float, y: float) -> Element:
-    """Return a node's name for its box. A long name is given the width of the box, whichever font the browser has."""
-    text = element("text", truncate(name, _NAME_COLUMNS), x=x, y=y, class_="name")
-    if truncate(name, _NAME_COLUMNS - 3) != name:
-        text.attrib.update({"textLength": str(_NAME_WIDTH), "lengthAdjust": "spacingAndGlyphs"})
-    return text
-
-
-def _link_curves(peer: Node, links: Sequence[Link], start_y: float, end_y: float) -> list[Element]:
-    """Return the links to a peer as parallel curves that start and end horizontally."""
-    left, right = 1 + _BOX_WIDTH, _WIDTH - _BOX_WIDTH - 1
-    middle = (left + right) / 2
-    curves = []
-    for number, link in enumerate(links):
-        offset = (number - (len(links) - 1) / 2) * _LINK_SPACING
-        state = "up" if link.is_up else "off" if peer.state == "off" else "down"
-        path = (
-            f"M{left} {start_y + offset}C{middle} {start_y + offset} {middle} {end_y + offset} {right} {end_y + offset}"
-        )
-        name = truncate(link.name, 10) + (" \u2715" if state == "down" else "")
-        curves.append(
-            element(
-                "g",
-                element("title", f"{link.name}: {link.address}"),
-                element("path", d=path, class_="line"),
-                element("text", name, x=right - 3, y=end_y + offset + 4, text_anchor="end"),
-                class_=f"link {state}",
-            )
-        )
-    return curves
-
-
-def truncate(text: str, columns: int) -> str:
-    """Truncate a text to fit `columns`. A wide (Chinese) character takes two columns."""
-    remaining = columns
-    for number, character in enumerate(text):
-        remaining -= 2 if unicodedata.east_asian_width(character) in "WF" else 1
-        if remaining < 0:
-            return text[: max(number - 1, 1)] + "\u2026"
-    return text
 
 
 # Incidents. An ongoing incident appears with the verdict at the top; a finished one appears in the history at the end
