@@ -87,8 +87,6 @@ def test_the_doctor_reports_a_defect_until_the_services_test_passes_again(site: 
     assert is_reported()
     assert site.check()["exit_code"] == 2 and is_reported("--brief")
     site.lab.run(other, ["sh", "-c", fix_command])
-    assert is_reported("--brief")  # It runs no `nginx -t`, and so remembers that this has failed.
-    assert not is_reported()
     assert not is_reported("--brief")
 
 

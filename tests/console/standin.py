@@ -66,6 +66,9 @@ class StandIn:
     def known_findings(self, who: Principal, status: Status) -> DoctorReport | None:
         return self.report
 
+    async def check_now(self, who: Principal, status: Status) -> None:
+        self.done.append(("check", ""))
+
     async def fresh_findings(self, who: Principal, status: Status) -> DoctorReport:
         assert self.report is not None
         return self.report
@@ -109,9 +112,6 @@ class StandIn:
             await asyncio.sleep(0.02)
 
     async def raw_status(self) -> StatusReply:
-        raise AssertionError("this is for the metrics; no page asks for it")
-
-    def keep_verdict_current(self) -> None:
         raise AssertionError("this is for the metrics; no page asks for it")
 
     def _do(self, act: ConsoleAction | str, etag: str, request: str) -> Done:

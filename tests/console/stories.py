@@ -65,7 +65,9 @@ def with_verdict(status: StatusReply, *services: StoredServiceVerdict) -> Status
     """Return the reply with a current verdict that is five minutes old."""
     snapshot = build_snapshot(status, LocalTime(NOW, UTC))
     digest = digest_state(parse_cib(status), snapshot.now, status, snapshot.health)
-    verdict = StoredVerdict(checked_at=NOW - 300, stored_at=NOW - 300, state_digest=digest, services=services)
+    verdict = StoredVerdict(
+        checked_at=NOW - 300, stored_at=NOW - 300, state_digest=digest, services=services, is_tested=True
+    )
     return replace(status, failover_verdict=verdict)
 
 

@@ -11,10 +11,11 @@ import shutil
 import click
 import msgspec
 
-from quorate.analysis.drill.for_doctor import with_node_comparison
+from quorate.analysis.drill.for_doctor import MONITORING_TIMEOUT_S, TIMEOUT_S, with_node_comparison
+from quorate.analysis.drill.verdict import judge_and_publish
 from quorate.base.locations import config_path
-from quorate.diagnosis.doctor import FINDING_CODES, DoctorDiagnosis, examine_cluster, explanation_of
-from quorate.diagnosis.doctor.failover_verdict import NO_VERDICT, FailoverVerdict, judge_failover
+from quorate.diagnosis.doctor import FINDING_CODES, examine_cluster, explanation_of
+from quorate.diagnosis.doctor.failover_verdict import NO_VERDICT
 from quorate.model.cib import Cib, CibError
 from quorate.model.masking.masks import mask_commands
 from quorate.model.settings import SettingsError
@@ -23,10 +24,8 @@ from quorate.tools.command_line.staging import CONFIG_HELP
 from quorate.tools.command_line.terminal import colourize
 from quorate.tools.doctor import text
 from quorate.tools.doctor.console_report import build_report
-from quorate.tools.doctor.gathering import GatheredFacts, gather_facts
-from quorate.tools.doctor.publishing import publish_verdict
+from quorate.tools.doctor.gathering import gather_facts
 from quorate.tools.doctor.verdict_text import format_brief_failover
-from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
 
 BRIEF_VERDICT_NODES_MAX = 8  # The verdict predicts the loss of each node, which takes many seconds with 32.
@@ -48,7 +47,10 @@ BRIEF_VERDICT_NODES_MAX = 8  # The verdict predicts the loss of each node, which
 @click.option("--brief", is_flag=True, help="Print the result and the codes in one line, for monitoring.")
 @click.option("--codes", is_flag=True, help="List all possible findings.")
 @click.option("--for-console", is_flag=True, hidden=True, help="Print the report for the web console.")
-def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, codes: bool, for_console: bool) -> int:
+@click.option("--reuse", is_flag=True, hidden=True, help="Reuse a recent comparison of the nodes.")
+def doctor(
+    config: str | None, file: str | None, as_json: bool, brief: bool, codes: bool, for_console: bool, reuse: bool
+) -> int:
     """Show whether a failover will work, what this cluster needs to be safe, and what to do.
 
     You can run it before the first start, too. If you decide to live with a finding, write its code and your reason under
@@ -78,10 +80,14 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
     # Monitoring expects a quick answer, and cannot store one without root.
     is_judged = not brief or (os.geteuid() == 0 and len(collected_data.facts.settings.nodes) <= BRIEF_VERDICT_NODES_MAX)
     collected_data = with_node_comparison(
-        collected_data, os.environ, is_polled=brief or for_console, is_for_verdict=is_judged
+        collected_data,
+        os.environ,
+        is_polled=brief or reuse,
+        is_for_verdict=is_judged,
+        timeout_s=MONITORING_TIMEOUT_S if brief else TIMEOUT_S,
     )
     diagnosis = examine_cluster(collected_data.facts)
-    failover = _judge_and_publish(collected_data, diagnosis) if is_judged else NO_VERDICT
+    failover = judge_and_publish(collected_data, diagnosis) if is_judged else NO_VERDICT
     if for_console:
         click.echo(msgspec.json.encode(build_report(diagnosis, collected_data, failover)))
         return 0
@@ -107,16 +113,6 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         report = mask_commands(report)
         click.echo(colourize(report, text.COLOURS) if invocation.uses_colour else report)
     return text.exit_code(diagnosis, collected_data)
-
-
-def _judge_and_publish(gathered: GatheredFacts, diagnosis: DoctorDiagnosis) -> FailoverVerdict:
-    accepted_findings = [finding for finding, _ in diagnosis.accepted_findings]
-    failover = judge_failover(gathered.facts, diagnosis.findings, accepted_findings, gathered.uninspected)
-    try:
-        publish_verdict(gathered.facts, failover)
-    except CommandFailed as failure:
-        click.echo(f"warning: the status will not show this verdict on a failover: {failure.message}", err=True)
-    return failover
 
 
 def _read_cib(file: str) -> Cib:

@@ -22,7 +22,7 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate.analysis.drill import text
+from quorate.analysis.drill import check_verdict, text
 from quorate.analysis.drill.check import ReadinessCheckResult, check_readiness, store_result
 from quorate.analysis.drill.plan_text import format_plan, format_plan_json
 from quorate.analysis.drill.services import (
@@ -88,7 +88,8 @@ class _Outcome(msgspec.Struct, frozen=True):
 
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="Exit codes of --check, as for `quorate doctor`: 0 nothing was found; 1 the nodes differ or have the same weakness;"
+    epilog="Exit codes of --check, which concern only the comparison of the nodes: 0 nothing was found;"
+    " 1 the nodes differ or have the same weakness;"
     " 2 a service is down or a node could not start it; 3 not everything could be checked. "
     "Of a drill: 0 the service failed over and is back; 1 nothing was done; 2 it was stopped or has failed.",
 )
@@ -197,10 +198,17 @@ def _run_check(cluster: ClusterSnapshot, names: tuple[str, ...], is_json: bool) 
     set_step("Asking the nodes whether they could start the services")
     check_result = check_readiness(cluster.environ, cluster.status, cluster.cib, names)
     nodes_without_result = store_result(cluster.environ, check_result) if check_result.services else ()
+    set_step("Checking whether the cluster would move them")
+    try:
+        failover = check_verdict.judge_checked_services(
+            config_path(None), cluster.environ, check_result, is_partial=bool(names)
+        )
+    except SettingsError as error:
+        raise CommandFailed(Exit.CONFIG, str(error.problems[0])) from None
     if is_json:
-        click.echo(text.format_json(check_result))
+        click.echo(check_verdict.format_json(check_result, failover))
     else:
-        for line in text.format_check(check_result):
+        for line in check_verdict.format_check(check_result, failover):
             click.echo(escape_one_line(line))
     if nodes_without_result:
         click.echo(f"`quorate doctor --brief` on {', '.join(nodes_without_result)} will not know this result", err=True)

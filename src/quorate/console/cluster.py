@@ -105,6 +105,9 @@ class Cluster(Protocol):
     def known_findings(self, principal: Principal, status: Status) -> DoctorReport | None:
         """Return the doctor's report on this status, or None if there is none yet."""
 
+    async def check_now(self, principal: Principal, status: Status) -> None:
+        """Have the doctor check everything again, with the services' own tests, and wait for it."""
+
     async def fresh_findings(self, principal: Principal, status: Status) -> DoctorReport: ...
     async def stage_restore(self, principal: Principal, number: str) -> Change: ...
     async def agents(self, principal: Principal) -> tuple[str, ...]: ...
@@ -145,9 +148,6 @@ class Cluster(Protocol):
         a second old.
         """
         ...
-
-    def keep_verdict_current(self) -> None:
-        """Have the doctor renew its failover verdict in the background, if that is due. Each scrape calls this."""
 
 
 class CommandRefused(CommandFailed):

@@ -29,8 +29,8 @@ from .cluster import ALERT_LINK_ANSWERS, Principal, RequestRefused
 from .configuration_values import Agent, Definition, Definitions, Edits, Inheritance
 from .live.actions import ActionService
 from .live.connection import ManagerConnection
-from .live.doctor import DoctorCache, VerdictRefresher, find_due_check
-from .live.node_queries import NodeReader, request_verdict_refresh
+from .live.doctor import DoctorCache
+from .live.node_queries import NodeReader
 from .live.submitter import RequestSubmitter
 from .live.visible_status import StatusViewer, incident_only_error, monotonic_seconds
 from .live.workers import Workers
@@ -70,10 +70,6 @@ class LiveCluster:
         self._viewer = StatusViewer(self._connection)
         self._node = NodeReader(self._connection)
         self._doctor = DoctorCache(self._node.doctor_report)
-        self._verdict_refresher = VerdictRefresher(
-            lambda: self._viewer.derive_for_console("due-check", find_due_check),
-            lambda: request_verdict_refresh(socket),
-        )
         self._actions = ActionService(
             self._viewer,
             RequestSubmitter(self._connection),
@@ -85,15 +81,11 @@ class LiveCluster:
 
     async def close(self) -> None:
         self._doctor.close()
-        self._verdict_refresher.close()
         await self._actions.close()
         await self._connection.close()
 
     async def raw_status(self) -> StatusReply:
         return await self._viewer.console_status()
-
-    def keep_verdict_current(self) -> None:
-        self._verdict_refresher.on_scrape()
 
     async def status(self, principal: Principal) -> Status:
         return await self._viewer.derive_for_user(
@@ -148,6 +140,9 @@ class LiveCluster:
 
     def known_findings(self, principal: Principal, status: Status) -> DoctorReport | None:
         return self._doctor.known_report(principal, status)
+
+    async def check_now(self, principal: Principal, status: Status) -> None:
+        await self._doctor.check_now(principal, status, self._node.full_check)
 
     async def fresh_findings(self, principal: Principal, status: Status) -> DoctorReport:
         return await self._doctor.fresh_report(principal, status)

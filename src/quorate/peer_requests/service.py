@@ -42,7 +42,9 @@ from quorate.model.secrets import Secret
 from quorate.model.sentences import say
 from quorate.model.service_files import FilesRequest, InstallFilesRequest
 
+from .background import INSPECTIONS, inspect_in_child
 from .pings import PingSocket
+from .renewal import VerdictRenewer
 from .work import PeerRequestExecutor
 
 if TYPE_CHECKING:
@@ -173,6 +175,9 @@ class PeerRpcService:
         self._answer_server: asyncio.Server | None = None  # For the process that receives answers to alerts.
         self._console_servers: list[asyncio.Server] = []
         self._files: FilesService | None = None
+        self._renewer = VerdictRenewer(
+            config, paths.run, lambda text: log.write("warning", "verdict-not-renewed", {"why": text})
+        )
 
     async def run(self) -> None:
         """Serve requests until cancelled."""
@@ -200,6 +205,7 @@ class PeerRpcService:
             self._wait_for_members,
         )
         self._spawn(pings.wait_for_client_group())
+        self._spawn(self._renewer.run())
         with contextlib.closing(server), contextlib.closing(await pings.open()):  # This does not wait for the clients.
             while True:
                 try:
@@ -232,6 +238,10 @@ class PeerRpcService:
                 payload = peer_requests.decode_group_payload(event.payload)
             except msgspec.MsgspecError:
                 return  # It is from another release. The requester will see no answer.
+            if isinstance(payload, peer_requests.PeerTaskMessage) and isinstance(
+                payload.work, peer_requests.ExamineNodeRequest
+            ):
+                self._renewer.begin()
             match payload:
                 case peer_requests.PeerTaskMessage() if self._group.node in payload.nodes:
                     self._spawn(self._answer_request(payload))
@@ -260,7 +270,10 @@ class PeerRpcService:
             await self._send_answer(request.id, await self._answer_files_request(request.work))
             return
         async with self._work_slots:
-            answer = await asyncio.to_thread(self._worker.execute_request, request.work)
+            if request.is_background and isinstance(request.work, INSPECTIONS):
+                answer = await asyncio.to_thread(inspect_in_child, self._config, request.work)
+            else:
+                answer = await asyncio.to_thread(self._worker.execute_request, request.work)
             if request.work != peer_requests.PING_TASK:
                 self._secrets_changed.set()
             is_change = isinstance(request.work, peer_requests.StoreSecretsRequest) and request.work.secrets
@@ -434,7 +447,11 @@ class PeerRpcService:
         problem = ""
         try:
             if targets:
-                await self._send(peer_requests.PeerTaskMessage(id=key, nodes=targets, work=request.work))
+                await self._send(
+                    peer_requests.PeerTaskMessage(
+                        id=key, nodes=targets, work=request.work, is_background=request.is_background
+                    )
+                )
             async with (
                 asyncio.timeout(min(request.timeout_ms, peer_requests.TIMEOUT_MS_MAX) / 1000),
                 self._state_changed,

@@ -234,10 +234,7 @@ class FakeCluster:
 
     def __init__(self, is_down: bool = False) -> None:
         self.is_down = is_down
-        self.asked = self.refreshes = 0
-
-    def keep_verdict_current(self) -> None:
-        self.refreshes += 1
+        self.asked = 0
 
     async def raw_status(self) -> StatusReply:
         self.asked += 1
@@ -284,7 +281,7 @@ def own_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 def test_the_page_is_made_once_for_all_who_ask_at_the_same_time() -> None:
     cluster = FakeCluster()
     status, body = get(cluster, times=5)
-    assert status == 200 and cluster.asked == cluster.refreshes == 1
+    assert status == 200 and cluster.asked == 1
     assert read(body)["quorate_arbiter_granted"] == {("shop", "disk", "disk"): 1}
 
 

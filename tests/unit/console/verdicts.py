@@ -30,5 +30,6 @@ def with_verdict(
             StoredServiceVerdict(service="web", answer=answer, outage_ms=7500, may_run_twice=may_run_twice),
             StoredServiceVerdict(service="pg", answer=FailoverAnswer.READY),
         ),
+        is_tested=True,
     )
     return replace(reply, failover_verdict=verdict)

@@ -1,8 +1,8 @@
 """Adds the comparison of the nodes (`quorate drill --check`) to the doctor's facts.
 
-The comparison takes seconds of CPU time on each node, and runs the services' own tests. A caller that polls runs
-no test. While the cluster's state is unchanged, it compares the services without a known problem once an hour. Nobody
-expects the doctor to get in the way of an unmount, so it runs no test in a cluster that manages storage.
+Every comparison includes the services' own tests, so that the answer does not depend on who has asked. A stop on a node
+ends its tests first (`host/readiness/unmounts`). The comparison takes seconds of CPU time on each node. So while the
+cluster's state is unchanged, a caller that polls compares the services without a known problem only once an hour.
 """
 
 from __future__ import annotations
@@ -13,14 +13,12 @@ from msgspec.structs import replace
 
 from quorate.core.scheduler import unpack
 from quorate.diagnosis.doctor import summarize_health, summarize_verdict
+from quorate.diagnosis.doctor.drills import TEST_CODES
 from quorate.diagnosis.doctor.facts import NodeComparison, SkippedCheck
-from quorate.model.agents.kinds import STORAGE_AGENTS
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.sentences import say
-from quorate.model.state.drills import ReadinessProblem
-from quorate.model.state.failover_verdict import SERVICES_MAX, StoredVerdict
-from quorate.model.words import in_words
+from quorate.model.state.drills import ServiceReadinessCheck
+from quorate.model.state.failover_verdict import RENEWAL_AGE_S, SERVICES_MAX, StoredVerdict
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.failure import CommandFailed
 
@@ -28,16 +26,18 @@ from .check import ReadinessCheckResult, compare_nodes, store_result
 from .services import find_services
 
 CHECK_AGE_S_MAX = 30 * 86_400  # For this long, a check that has failed is remembered.
-COMPARISON_AGE_S_MAX = 3600
-_TIMEOUT_S, _POLLED_TIMEOUT_S = 60.0, 15.0
+TIMEOUT_S = 60.0
+MONITORING_TIMEOUT_S = 15.0
 _NOT_COMPARED = "whether every node could start the services"
-_NOT_TESTED = "the services' own tests, which `quorate drill --check` runs"
-_MOUNTING_AGENTS = STORAGE_AGENTS | {"Lustre", "lustre"}
-_TEST_CODES = ("drill.test-fails", "drill.agent-refuses", "drill.no-library")
 
 
 def with_node_comparison(
-    gathered: GatheredFacts, environ: Mapping[str, str], *, is_polled: bool, is_for_verdict: bool = True
+    gathered: GatheredFacts,
+    environ: Mapping[str, str],
+    *,
+    is_polled: bool,
+    is_for_verdict: bool = True,
+    timeout_s: float = TIMEOUT_S,
 ) -> GatheredFacts:
     """Return the facts with what would keep a node from starting a service now.
 
@@ -57,41 +57,53 @@ def with_node_comparison(
     # The sandbox of a test keeps the file systems busy, and could delay a stop.
     if _is_busy(facts.cib, status, facts.now):
         return _without_comparison(gathered, "actions are in progress")
-    storage_id = "" if is_polled else _find_managed_storage(facts.cib, facts.now)
-    if storage_id:
-        reason = in_words(say("commit.storage-in-use", resource=storage_id))
-        gathered = replace(gathered, unchecked=(*gathered.unchecked, f"{_NOT_TESTED}: {reason}"))
-    with_tests, environ = not is_polled and not storage_id, {**environ, "QUORATE_RUN": facts.settings.run_dir}
+    environ = {**environ, "QUORATE_RUN": facts.settings.run_dir}
+    status = replace(status, nodes=tuple(node for node in status.nodes if node.name in responders))
     try:
-        result = compare_nodes(
-            environ,
-            replace(status, nodes=tuple(node for node in status.nodes if node.name in responders)),
-            facts.cib,
-            names,
-            timeout_s=_POLLED_TIMEOUT_S if is_polled else _TIMEOUT_S,
-            with_tests=with_tests,
-        )
+        result = compare_nodes(environ, status, facts.cib, names, timeout_s=timeout_s)
     except CommandFailed as failure:
         return replace(gathered, uninspected=(*gathered.uninspected, f"{_NOT_COMPARED}: {failure.message}"))
-    stored_failures = [problem for problem in _stored_test_failures(gathered, result) if problem.node in result.nodes]
-    absent_failures = [
-        problem for problem in _stored_test_failures(gathered, result) if problem.node not in result.nodes
-    ]
+    return with_comparison_result(_store_failures(gathered, environ, result), result, compared_at)
+
+
+def with_comparison_result(gathered: GatheredFacts, result: ReadinessCheckResult, compared_at: int) -> GatheredFacts:
+    """Return the facts with the result of a comparison, of which the oldest part is from `compared_at`."""
+    facts, cluster = gathered.facts, gathered.facts.running_cluster
+    responders = () if cluster is None else (cluster.status.node, *cluster.peers)
     silent_nodes = sorted({*responders} - {*result.nodes})
-    has_failed_test = any(problem.localized_message.code in _TEST_CODES for problem in result.problems)
-    if with_tests and (has_failed_test or stored_failures):
-        # Later runs without tests must know that a test fails, or that it passes again.
-        unstored_nodes = store_result(environ, replace(result, problems=(*result.problems, *absent_failures)))
-        notes = (f"{node}: it could not store the results of the services' tests" for node in unstored_nodes)
-        gathered = replace(gathered, unchecked=(*gathered.unchecked, *notes))
     comparison = NodeComparison(at=compared_at, nodes=result.nodes, skipped_checks=tuple(_skipped_checks(result)))
-    problems = (*result.problems, *(() if with_tests else stored_failures))
     return replace(
         gathered,
-        facts=replace(facts, readiness_problems=problems, comparison=comparison),
+        facts=replace(facts, readiness_problems=result.problems, comparison=comparison),
         uninspected=(*gathered.uninspected, *(f"{node}: whether it could start the services" for node in silent_nodes)),
         unchecked=(*gathered.unchecked, *result.unchecked),
     )
+
+
+def is_verdict_complete(cib: Cib, status: StatusReply, now: int) -> bool:
+    """Return whether the published verdict is recent, and no service has a difference that may be repaired by now."""
+    verdict = _recent_verdict(cib, status, now)
+    return verdict is not None and all(service.is_compared for service in verdict.services)
+
+
+def _store_failures(gathered: GatheredFacts, environ: Mapping[str, str], result: ReadinessCheckResult) -> GatheredFacts:
+    """Record a failed test, and its repair, for callers that compare only the services whose last check has failed."""
+    primitive_ids = {name for service in result.services for name in service.primitive_ids}
+    known_problems = [
+        problem for check in _failed_checks(gathered) if check.service in primitive_ids for problem in check.problems
+    ]
+    if not known_problems and all(problem.localized_message.code not in TEST_CODES for problem in result.problems):
+        return gathered
+    absent_problems = (problem for problem in known_problems if problem.node not in result.nodes)
+    unstored_nodes = store_result(environ, replace(result, problems=(*result.problems, *absent_problems)))
+    notes = (f"{node}: it could not store the results of the services' tests" for node in unstored_nodes)
+    return replace(gathered, unchecked=(*gathered.unchecked, *notes))
+
+
+def _failed_checks(gathered: GatheredFacts) -> list[ServiceReadinessCheck]:
+    facts = gathered.facts
+    checks = facts.drills.checks if facts.drills is not None else ()
+    return [check for check in checks if check.problems and facts.now - check.checked_at <= CHECK_AGE_S_MAX]
 
 
 def _without_comparison(gathered: GatheredFacts, obstacle: str) -> GatheredFacts:
@@ -105,7 +117,7 @@ def _without_comparison(gathered: GatheredFacts, obstacle: str) -> GatheredFacts
 def _recent_verdict(cib: Cib, status: StatusReply, now: int) -> StoredVerdict | None:
     """Return the published verdict if it is about the present state, and not too old to rely on."""
     verdict = status.failover_verdict
-    if verdict is None or not 0 <= now - verdict.checked_at < COMPARISON_AGE_S_MAX:
+    if verdict is None or not verdict.is_tested or not 0 <= now - verdict.checked_at < RENEWAL_AGE_S:
         return None
     return verdict if summarize_verdict(cib, now, status, summarize_health(cib, now, status)).is_current else None
 
@@ -115,11 +127,7 @@ def _services_to_compare(gathered: GatheredFacts, cib: Cib, recent_verdict: Stor
     services = find_services(cib, facts.now)
     if recent_verdict is None:
         return tuple(service.id for service in services)
-    failed_ids = {
-        check.service
-        for check in (facts.drills.checks if facts.drills is not None else ())
-        if check.problems and facts.now - check.checked_at <= CHECK_AGE_S_MAX
-    }
+    failed_ids = {check.service for check in _failed_checks(gathered)}
     differing_ids = {service.service for service in recent_verdict.services if not service.is_compared}
     if len(recent_verdict.services) >= SERVICES_MAX:  # It says nothing about the services that it had no room for.
         differing_ids |= {service.id for service in services} - {service.service for service in recent_verdict.services}
@@ -134,27 +142,6 @@ def _skipped_checks(result: ReadinessCheckResult) -> Iterator[SkippedCheck]:
     for omission in result.omissions:
         if omission.node in result.nodes:
             yield SkippedCheck(node=omission.node, services=omission.primitive_ids or all_ids, text=omission.text)
-
-
-def _find_managed_storage(cib: Cib, now: int) -> str:
-    """Return the ID of a managed resource that provides or mounts a disk, or ""."""
-    for rsc in unpack(cib.copy().root, now).all_resources:
-        if rsc.managed and (rsc.agent_type in _MOUNTING_AGENTS or rsc.agent_type.endswith(".mount")):
-            return rsc.history_id
-    return ""
-
-
-def _stored_test_failures(gathered: GatheredFacts, result: ReadinessCheckResult) -> tuple[ReadinessProblem, ...]:
-    """Return what the last `quorate drill --check` found with the tests that this comparison has left out."""
-    facts = gathered.facts
-    primitive_ids = {name for service in result.services for name in service.primitive_ids}
-    return tuple(
-        problem
-        for check in (facts.drills.checks if facts.drills is not None else ())
-        if check.service in primitive_ids and facts.now - check.checked_at <= CHECK_AGE_S_MAX
-        for problem in check.problems
-        if problem.localized_message.code in _TEST_CODES
-    )
 
 
 def _is_busy(cib: Cib, status: StatusReply, now: int) -> bool:

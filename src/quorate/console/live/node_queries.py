@@ -4,14 +4,10 @@ doctor's findings and recorded durations.
 
 from __future__ import annotations
 
-import asyncio
-from contextlib import closing
-from pathlib import Path
 from typing import cast
 
 import msgspec
 
-from quorate.base import frames
 from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.messages import console_logins, protocol
@@ -19,13 +15,12 @@ from quorate.model.messages.console_logins import HistoryChange, LogExcerpt, Nod
 from quorate.model.messages.doctor_report import DoctorReport
 from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.model.reports import ExitCode
-from quorate.model.sentences import LocalizedText, say
+from quorate.model.sentences import LocalizedText
 from quorate.model.storage.drbd import DrbdReport
 
 from ..cluster import Principal, RequestRefused
 from ..values import Incident
 from .connection import (
-    CONNECT_TIMEOUT_SECONDS,
     ManagerConnection,
     ManagerUnavailable,
     refusal_for_answer,
@@ -34,24 +29,13 @@ from .connection import (
 from .visible_status import manager_unavailable_error
 
 QUERY_TIMEOUT_SECONDS = 70.0
+DOCTOR_TIMEOUT_SECONDS = console_logins.DOCTOR_SECONDS_MAX + 10.0
 LOG_MARGIN_SECONDS = 60  # How much of the log is shown before and after an incident.
 LOG_PERIOD_SECONDS_MAX = 3600
 
 
 class _RefusalDetails(msgspec.Struct):
     said: LocalizedText = ""
-
-
-async def request_verdict_refresh(socket: Path) -> None:
-    """Ask the peer RPC service to run the doctor, without waiting for the run. Raises RequestRefused."""
-    try:
-        async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
-            reader, writer = await asyncio.open_unix_connection(str(socket))
-            with closing(writer):
-                writer.write(frames.frame(console_logins.encode(console_logins.RefreshVerdictRequest())))
-                await frames.read(reader, protocol.FRAME_BYTES_MAX)
-    except (OSError, TimeoutError, asyncio.IncompleteReadError):
-        raise manager_unavailable_error(ManagerUnavailable(say("reasons.manager-lost"))) from None
 
 
 class NodeReader:
@@ -101,7 +85,12 @@ class NodeReader:
         )
 
     async def doctor_report(self, principal: Principal) -> DoctorReport:
-        data = await self._ask(NodeQuery(proof=principal.credential, subject="doctor"))
+        data = await self._ask(NodeQuery(proof=principal.credential, subject="doctor"), DOCTOR_TIMEOUT_SECONDS)
+        return decode_json(cast(bytes, data), DoctorReport)
+
+    async def full_check(self, principal: Principal) -> DoctorReport:
+        """Return a report of the doctor that reuses no earlier comparison of the nodes."""
+        data = await self._ask(NodeQuery(proof=principal.credential, subject="check"), DOCTOR_TIMEOUT_SECONDS)
         return decode_json(cast(bytes, data), DoctorReport)
 
     async def log(self, principal: Principal, incident: Incident, now: int) -> LogExcerpt:
@@ -115,9 +104,9 @@ class NodeReader:
         data = await self._ask(NodeQuery(proof=principal.credential, subject="durations"))
         return dict(decode_json(cast(bytes, data), list[tuple[tuple[str, ...], int]]))
 
-    async def _ask(self, query: NodeQuery) -> object:
+    async def _ask(self, query: NodeQuery, timeout_seconds: float = QUERY_TIMEOUT_SECONDS) -> object:
         try:
-            answer = await self._connection.ask(query, QUERY_TIMEOUT_SECONDS)
+            answer = await self._connection.ask(query, timeout_seconds)
         except ManagerUnavailable as error:
             raise manager_unavailable_error(error) from None
         if not isinstance(answer, protocol.Reply):

@@ -127,8 +127,6 @@ RESOURCE_LAST_DOWNTIME = _family(
 )
 
 
-# Scrapes renew the verdict after an hour, and the last of 32 nodes has its turn within another hour.
-READY_AGE_SECONDS_MAX = 2 * 3600
 FAILOVER_READY = _family(
     "failover_ready", "Whether the doctor's verdict is current and says that every service can fail over"
 )
@@ -185,8 +183,8 @@ def add_samples(samples: MetricSamples, reply: StatusReply, status: ClusterStatu
             level=statement.level,
             text=in_words(statement.message),
         )
-    if status is not None and (verdict := applicable_verdict(status, reply, summary_statements)) is not None:
-        _add_failover_samples(samples, cluster, _expire_ready_answers(verdict, status.now))
+    if status is not None and (verdict := _applicable_verdict(status, reply, summary_statements)) is not None:
+        _add_failover_samples(samples, cluster, verdict)
     warnings = reply.banners if status is None else status.top_lines
     samples.put(WARNINGS, len(warnings), cluster=cluster)
     for reason in reply.wait_reasons:
@@ -226,7 +224,7 @@ def add_samples(samples: MetricSamples, reply: StatusReply, status: ClusterStatu
         samples.put(FENCED_AT, record.began_at, cluster=cluster, target=target)
 
 
-def applicable_verdict(
+def _applicable_verdict(
     status: ClusterStatus, reply: StatusReply, points: Sequence[HealthStatement]
 ) -> VerdictSummary | None:
     """Return the failover verdict, or None if the cluster has only one node or no service that should run."""
@@ -236,18 +234,6 @@ def applicable_verdict(
         return None
     verdict = summarize_verdict(Cib(status.cib), status.now, reply, points)
     return None if verdict.is_current and not verdict.services else verdict
-
-
-def _expire_ready_answers(verdict: VerdictSummary, now: int) -> VerdictSummary:
-    """Return the verdict with "unknown" for each "ready" if it is too old. A gap that it has found stays."""
-    if verdict.checked_at is None or abs(now - verdict.checked_at) <= READY_AGE_SECONDS_MAX:
-        return verdict
-
-    def expire(answer: FailoverAnswer) -> FailoverAnswer:
-        return FailoverAnswer.UNKNOWN if answer is FailoverAnswer.READY else answer
-
-    services = tuple(replace(service, answer=expire(service.answer)) for service in verdict.services)
-    return replace(verdict, answer=expire(verdict.answer), services=services)
 
 
 def _add_failover_samples(samples: MetricSamples, cluster: str, verdict: VerdictSummary) -> None:

@@ -70,8 +70,6 @@ class _MetricsEndpoint:
             "corosync",
             "pacemaker",
         )
-        if reply is not None:
-            self._cluster.keep_verdict_current()
         drbd = await _measure(read_drbd(), durations, "drbd")
         settings = self._settings = _read_settings() or self._settings
         missing_devices = _missing_devices(settings)

@@ -21,7 +21,7 @@ from ..values import Level, Text
 from ..web.elements import Child, Element, element, with_commands
 from ..web.page import ENGLISH
 from . import paths
-from .document import PageView, button, page_document, section, status_row
+from .document import PageView, hidden_fields, page_document, section, status_row
 from .language import Localizer
 from .marks import icon
 
@@ -46,7 +46,7 @@ _FoldedFinding = tuple[ReportedFinding, list[ReportedFinding]]  # A root cause a
 def qualify_verdict(verdict: Text, report: DoctorReport | None) -> Text:
     """Return the headline of the overview. It says that all is well only if the doctor agrees."""
     message = verdict.localized_text
-    if verdict.level != "ok" or not isinstance(message, Sentence):
+    if not isinstance(message, Sentence) or (verdict.level != "ok" and message.code != "verdict.failover-unknown"):
         return verdict
     state = Sentence("forms.running", message.fields) if message.code == "cluster.well" else message
     if report is None:
@@ -54,7 +54,8 @@ def qualify_verdict(verdict: Text, report: DoctorReport | None) -> Text:
     problems = {(finding.code, finding.severity) for finding in report.findings if finding.severity != "advice"}
     if problems - {_SINGLE_LINK_WARNING} or (problems and report.accepted):
         return message_text(say("forms.doctor-objects", state=state, count=len(_root_problems(report))), "warning")
-    if report.uninspected:
+    is_ready = all(entry.answer is FailoverAnswer.READY and not entry.may_run_twice for entry in report.failover)
+    if report.uninspected or not is_ready or verdict.level != "ok":
         return message_text(state, "notice")
     return message_text(state, "ok") if problems else verdict
 
@@ -102,9 +103,15 @@ def doctor_page(view: PageView, report: DoctorReport) -> Element:
             for name, title, lines in lists
             if lines
         ],
-        element("p", button(i18n("forms.doctor-run"), paths.DOCTOR), class_="choices"),
+        _check_form(view) if view.may_act else None,
         auto_update=False,
     )
+
+
+def _check_form(view: PageView) -> Element:
+    submit = element("button", view.i18n("forms.doctor-run"), type="submit", class_="button")
+    fields = hidden_fields(view.hidden_fields)
+    return element("form", fields, element("p", submit, class_="choices"), method="post", action=paths.DOCTOR)
 
 
 def _failover_section(i18n: Localizer, report: DoctorReport) -> Element | None:
@@ -117,7 +124,8 @@ def _failover_section(i18n: Localizer, report: DoctorReport) -> Element | None:
 
 def _failover_card(i18n: Localizer, verdict: ReportedFailover) -> Element:
     level = "error" if verdict.may_run_twice else _ANSWER_LEVELS[verdict.answer]
-    heading: Child = [icon(level), i18n(f"verdict.answer-{verdict.answer.value}"), " "]
+    answer = "at-risk" if verdict.is_at_risk else verdict.answer.value
+    heading: Child = [icon(level), i18n(f"verdict.answer-{answer}"), " "]
     return element(
         "li",
         element("h3", heading, [[element("code", name), " "] for name in verdict.services]),

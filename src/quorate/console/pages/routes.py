@@ -97,7 +97,8 @@ def routes(cluster: Cluster) -> list[BaseRoute]:
         Route("/configuration/edit/{name:path}", pages.with_error_page(pages.forms.on_edit), methods=["GET", "POST"]),
         Route("/history", pages.with_error_page(pages.on_history)),
         Route("/history/restore", pages.with_error_page(pages.on_restore), methods=["POST"]),
-        Route("/doctor", pages.with_error_page(pages.on_doctor)),
+        Route("/doctor", pages.with_error_page(pages.on_doctor), methods=["GET"]),
+        Route("/doctor", pages.with_error_page(pages.on_check_now), methods=["POST"]),
         Route("/log/{name:path}", pages.with_error_page(pages.on_log)),
         Route("/proof", pages.with_error_page(pages.on_proof), methods=["GET"]),
         Route("/proof", pages.with_error_page(pages.on_start_proof), methods=["POST"]),
@@ -186,6 +187,10 @@ class _PageHandlers:
     async def on_doctor(self, request: Request, principal: Principal) -> Response:
         view = await self._view(request, principal)
         return html_response(doctor_page(view, await self._cluster.fresh_findings(principal, view.status)))
+
+    async def on_check_now(self, request: Request, principal: Principal) -> Response:
+        await self._cluster.check_now(principal, await self._cluster.status(principal))
+        return RedirectResponse(paths.DOCTOR, 303)
 
     async def on_resource(self, request: Request, principal: Principal) -> Response:
         view, name = await self._view(request, principal), request.path_params["name"]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 
 from quorate.model.dates.time import clamp_to_calendar
@@ -19,6 +19,7 @@ CODES = (*READINESS_CODES, "drill-old")
 # They become `enabled-at-boot`, and prevent no start.
 OVERLAP_PROBLEM_CODES = ("drill.at-boot", "drill.in-fstab", "readiness.socket-listens")
 FAILING_STOP_CODE = "drill.nfs-init-script"  # This error prevents no start either.
+TEST_CODES = ("drill.test-fails", "drill.agent-refuses", "drill.no-library")  # Only a sandbox finds these.
 DRILL_AGE_DAYS_MAX = 400  # once a year, plus some weeks to schedule it
 _DAY_S = 86_400
 
@@ -29,6 +30,18 @@ def findings(facts: DoctorFacts) -> Iterator[Finding]:
     yield from _listening_socket_findings(facts)
     yield from _fstab_findings(facts)
     yield from _old_drill_findings(facts)
+
+
+def list_failing_starts(problems: Iterable[ReadinessProblem]) -> tuple[tuple[str, str], ...]:
+    """Return the primitives that these problems keep from starting, each with the node."""
+    starts = {
+        (name.partition(":")[0], problem.node)
+        for problem in problems
+        if problem.severity == "error"
+        and problem.localized_message.code not in (*OVERLAP_PROBLEM_CODES, FAILING_STOP_CODE)
+        for name in problem.services
+    }
+    return tuple(sorted(starts))
 
 
 def _readiness_findings(facts: DoctorFacts) -> Iterator[Finding]:

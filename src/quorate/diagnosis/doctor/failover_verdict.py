@@ -25,7 +25,7 @@ from quorate.model.state.failover_verdict import FailoverAnswer
 
 from .cluster_states import is_service, primitives_of
 from .dependencies import prerequisite_finder
-from .drills import FAILING_STOP_CODE, OVERLAP_PROBLEM_CODES, readiness_finding
+from .drills import OVERLAP_PROBLEM_CODES, READINESS_CODES, list_failing_starts, readiness_finding
 from .facts import DoctorFacts, SplitBrainProtection, split_brain_protection
 from .findings import CONFIGURATION_LOCATION, Finding, Severity
 from .primitives import top_level_id_of
@@ -36,6 +36,7 @@ from .verdict_gaps import Effect, Gap, GapFinder
 UNCHECKED_CODE = "not-checked"  # The code of a gap that is no finding, but something that the doctor could not check.
 _NO_WAIT_CODE = "starts-before-fencing"
 _IGNORED_STOP_CODE = "failed-stop-ignored"
+_DIFFERENCE_CODES = (*READINESS_CODES, "files-differ", "files-missing")
 _FUTURE_PROBLEM_CODES = ("drill.certificate-ends",)  # They do not affect a failover now.
 
 
@@ -58,6 +59,12 @@ class ServiceVerdict(msgspec.Struct, frozen=True, kw_only=True):
     takeover: Takeover | None = None  # The worst loss of one of its nodes. None if it does not run, or that is unknown.
     gaps: tuple[Gap, ...] = ()
     is_compared: bool = False  # The nodes were compared completely for it, and have no difference.
+
+    @property
+    def is_at_risk(self) -> bool:
+        """Whether the answer is unknown because of something that was found on the nodes, not for lack of a check."""
+        codes = {gap.finding.code for gap in self.gaps if gap.effect is Effect.DOUBT}
+        return self.answer is FailoverAnswer.UNKNOWN and not codes.isdisjoint(_DIFFERENCE_CODES)
 
     @property
     def outage_ms(self) -> int | None:
@@ -102,13 +109,7 @@ class _Judge:
         assert facts.cib is not None and facts.live_state is not None
         self._facts, self._finder, self._uninspected = facts, finder, uninspected
         self._cib, self._prerequisites_of = facts.cib, prerequisite_finder(facts.cib)
-        failing_starts = frozenset(
-            (name.partition(":")[0], problem.node)
-            for problem in facts.readiness_problems
-            if problem.severity == "error"
-            and problem.localized_message.code not in (*OVERLAP_PROBLEM_CODES, FAILING_STOP_CODE)
-            for name in problem.services
-        )
+        failing_starts = frozenset(list_failing_starts(facts.readiness_problems))
         state = msgspec.structs.replace(facts.live_state, failing_starts=failing_starts)
         self._loss_of: Callable[[str], NodeLoss] = functools.cache(lambda node: NodeLoss(facts, state, node))
         self._off_hours = OffHours(facts.cib, facts.now)

@@ -26,6 +26,7 @@ from .obstacles import spare_node_points
 from .other_points import other_points
 from .outage_points import outage_points
 from .risk_points import risk_points
+from .verdict_summary import with_failover_point
 
 
 def summarize_health(cib: Cib, now: int, reply: StatusReply) -> tuple[HealthStatement, ...]:
@@ -40,4 +41,5 @@ def summarize_health(cib: Cib, now: int, reply: StatusReply) -> tuple[HealthStat
     outages = list(outage_points(states))
     risks = (*spare_node_points(states, outages), *risk_points(states, outages))
     points = [*outages, *(replace(point, rank=VerdictRank.RISK) for point in risks)]
-    return (*points, *(replace(point, rank=VerdictRank.OTHER) for point in other_points(states, points)))
+    others = (replace(point, rank=VerdictRank.OTHER) for point in other_points(states, points))
+    return with_failover_point(cib, now, reply, (*points, *others))

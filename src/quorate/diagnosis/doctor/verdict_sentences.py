@@ -17,6 +17,7 @@ class VerdictParagraph(msgspec.Struct, frozen=True, kw_only=True):
 
     services: tuple[str, ...]
     answer: FailoverAnswer
+    is_at_risk: bool
     may_run_twice: bool
     sentences: tuple[Sentence, ...]
     gaps: tuple[Gap, ...]
@@ -29,6 +30,7 @@ def arrange_verdict(verdict: FailoverVerdict) -> list[VerdictParagraph]:
         paragraph = VerdictParagraph(
             services=(service.service,),
             answer=service.answer,
+            is_at_risk=service.is_at_risk,
             may_run_twice=service.overlap is Overlap.POSSIBLE,
             sentences=describe_service(service),
             gaps=service.gaps,

@@ -1,6 +1,7 @@
 """Sums the doctor's stored verdict up in one line, for the status, the console and the metrics.
 
-A verdict holds only for the state in which it was made. After a change, the answer is unknown.
+A verdict holds only for the state in which it was made. After a change, the answer is unknown until the next check,
+unless the health summary shows by itself that a failover would fail.
 """
 
 from __future__ import annotations
@@ -16,14 +17,20 @@ from quorate.core.scheduler.constraints import read_constraints
 from quorate.model.cib import Cib
 from quorate.model.fencing.trust import DOUBTED_DEVICE_MESSAGES
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.sentences import Sentence, say
-from quorate.model.state.failover_verdict import FailoverAnswer, StoredServiceVerdict
+from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.state.failover_verdict import READY_AGE_S_MAX, FailoverAnswer, StoredServiceVerdict, StoredVerdict
 from quorate.model.values import INFINITY, boolean
 
 from .findings import HealthStatement, VerdictRank
 from .service_list import list_services
 
 _AGE_UNITS = (("days", 86_400), ("hours", 3600), ("minutes", 60))
+# The points of the health summary with which a service would stay down, whatever the nodes have installed.
+_BLOCKING_POINTS = frozenset(
+    """next-alone next-resting next-quorum next-failed next-banned next-unready next-unhealthy next-apart
+    next-configured next-loop""".split()
+)
+FAILOVER_POINTS = ("failover-not-ready", "failover-unknown")  # They take the place of "well".
 
 
 class VerdictSummary(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,31 +101,78 @@ def _list_rule_results(cib: Cib, now: int) -> list[tuple[str, str, str, bool, bo
 def summarize_verdict(cib: Cib, now: int, reply: StatusReply, points: Sequence[HealthStatement]) -> VerdictSummary:
     """Return the summary of the verdict in a status reply. `points` is the health summary."""
     verdict = reply.failover_verdict
-    if verdict is None:
-        return VerdictSummary(answer=FailoverAnswer.UNKNOWN, message=say("verdict.unchecked"))
-    age = _describe_age(now - verdict.checked_at)
-    twice_names = tuple(service.service for service in verdict.services if service.may_run_twice)
-    if verdict.state_digest != digest_state(cib, now, reply, points):
-        if blocked_names := tuple(
-            entry.service for entry in verdict.services if entry.answer is FailoverAnswer.NOT_READY
-        ):
-            twice = say("verdict.line-twice", names=twice_names) if twice_names else ""
-            message = say("verdict.outdated-not-ready", age=age, names=blocked_names, twice=twice)
-        else:
-            message = say("verdict.outdated-twice" if twice_names else "verdict.outdated", age=age, names=twice_names)
-        return VerdictSummary(answer=FailoverAnswer.UNKNOWN, message=message, checked_at=verdict.checked_at)
-    answer = min(
-        (service.answer for service in verdict.services), key=lambda answer: answer.rank, default=FailoverAnswer.UNKNOWN
-    )
+    if verdict is not None and verdict.state_digest == digest_state(cib, now, reply, points):
+        return _summarize_current(verdict, now)
+    checked_at = None if verdict is None else verdict.checked_at
+    # A reason with "next-quorum" says that some services need no quorum.
+    if blocking := next((point for point in points if point.code in _BLOCKING_POINTS and not point.reason), None):
+        message = say("verdict.line-blocked", why=blocking.message)
+        return VerdictSummary(answer=FailoverAnswer.NOT_READY, message=message, checked_at=checked_at)
+    message = say("verdict.unchecked") if verdict is None else _describe_outdated(verdict, now)
+    return VerdictSummary(answer=FailoverAnswer.UNKNOWN, message=message, checked_at=checked_at)
+
+
+def with_failover_point(
+    cib: Cib, now: int, reply: StatusReply, points: tuple[HealthStatement, ...]
+) -> tuple[HealthStatement, ...]:
+    """Return the health summary with what only the doctor has found. It says "all is well" only if that agrees."""
+    verdict, is_well = reply.failover_verdict, points[0].code == "well"
+    if verdict is None or len(reply.nodes) < 2 or not verdict.services:
+        return points
+    if any(point.code in _BLOCKING_POINTS or point.is_service_down for point in points):
+        return points
+    if not is_well and not any(map(_is_endangered, verdict.services)):
+        return points
+    summary = summarize_verdict(cib, now, reply, points)
+    if any(map(_is_endangered, summary.services)) or (is_well and summary.may_run_twice):
+        answer = _describe_answer(summary.answer, summary.services)
+        message = say("verdict.failover-not-ready", answer=answer, twice=_describe_overlaps(summary.services))
+        point = HealthStatement(level="warning", message=message, rank=VerdictRank.OTHER, commands=("quorate doctor",))
+        return (point,) if is_well else (*points, point)
+    if is_well and summary.answer is FailoverAnswer.UNKNOWN:
+        message = Sentence("verdict.failover-unknown", points[0].message.fields)
+        return (HealthStatement(level="notice", message=message, rank=VerdictRank.OTHER),)
+    return points
+
+
+def _is_endangered(service: StoredServiceVerdict) -> bool:
+    return service.answer is FailoverAnswer.NOT_READY or service.is_at_risk
+
+
+def _summarize_current(verdict: StoredVerdict, now: int) -> VerdictSummary:
+    """A "ready" that is too old, or lacks the tests, becomes "unknown". A gap that was found stays."""
+    services = verdict.services
+    if not verdict.is_tested or abs(now - verdict.checked_at) > READY_AGE_S_MAX:
+        services = tuple(
+            msgspec.structs.replace(service, answer=FailoverAnswer.UNKNOWN)
+            if service.answer is FailoverAnswer.READY
+            else service
+            for service in services
+        )
+    answer = min((service.answer for service in services), key=lambda one: one.rank, default=FailoverAnswer.UNKNOWN)
+    twice = _describe_overlaps(services)
     message = say(
-        "verdict.line" if answer is FailoverAnswer.READY and not twice_names else "verdict.line-with-gaps",
-        answer=_describe_answer(answer, verdict.services),
-        twice=say("verdict.line-twice", names=twice_names) if twice_names else "",
-        age=age,
+        "verdict.line" if answer is FailoverAnswer.READY and not twice else "verdict.line-with-gaps",
+        answer=_describe_answer(answer, services),
+        twice=twice,
+        age=describe_age(now - verdict.checked_at),
     )
     return VerdictSummary(
-        answer=answer, message=message, checked_at=verdict.checked_at, is_current=True, services=verdict.services
+        answer=answer, message=message, checked_at=verdict.checked_at, is_current=True, services=services
     )
+
+
+def _describe_outdated(verdict: StoredVerdict, now: int) -> Sentence:
+    age, services = describe_age(now - verdict.checked_at), verdict.services
+    if names := tuple(service.service for service in services if service.answer is FailoverAnswer.NOT_READY):
+        return say("verdict.outdated-not-ready", age=age, names=names, twice=_describe_overlaps(services))
+    names = tuple(service.service for service in services if service.may_run_twice)
+    return say("verdict.outdated-twice" if names else "verdict.outdated", age=age, names=names)
+
+
+def _describe_overlaps(services: Sequence[StoredServiceVerdict]) -> LocalizedText:
+    names = tuple(service.service for service in services if service.may_run_twice)
+    return say("verdict.line-twice", names=names) if names else ""
 
 
 def round_up_to_seconds(milliseconds: int) -> int:
@@ -128,6 +182,8 @@ def round_up_to_seconds(milliseconds: int) -> int:
 def _describe_answer(answer: FailoverAnswer, services: Sequence[StoredServiceVerdict]) -> Sentence:
     if not services:
         return say("verdict.line-no-services")
+    if answer is FailoverAnswer.UNKNOWN and (names := tuple(one.service for one in services if one.is_at_risk)):
+        return say("verdict.line-at-risk", names=names)
     if answer is not FailoverAnswer.READY:
         names = tuple(service.service for service in services if service.answer is answer)
         return say(
@@ -139,7 +195,7 @@ def _describe_answer(answer: FailoverAnswer, services: Sequence[StoredServiceVer
     return say("verdict.line-ready-in", seconds=round_up_to_seconds(max(outages_ms)))
 
 
-def _describe_age(seconds: int) -> Sentence:
+def describe_age(seconds: int) -> Sentence:
     for unit, unit_s in _AGE_UNITS:
         if seconds >= 2 * unit_s:
             return say(f"verdict.{unit}-ago", count=seconds // unit_s)

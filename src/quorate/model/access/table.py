@@ -246,9 +246,6 @@ CONSOLE_BACKEND = Listener(
             "read agent metadata or verdicts, the history, the log, findings or recorded durations, with a credential",
             _ROOT_AND_CLIENT_PROCESS,
         ),
-        "RefreshVerdictRequest": Rule(
-            "have the doctor renew the failover verdict, at most every five minutes", _ROOT_AND_CLIENT_PROCESS
-        ),
         "ForwardedRequest": Rule("pass on a request together with the credential", _ROOT_AND_CLIENT_PROCESS),
         "StatusQuery": Rule(
             "see the status; without a credential, secrets are masked", _ROOT_AND_CLIENT_PROCESS | _AUTHENTICATED

@@ -93,18 +93,23 @@ class ForwardedRequest(msgspec.Struct, frozen=True, kw_only=True, tag="for"):
     request: protocol.Request
 
 
+DOCTOR_SECONDS_MAX = 180  # How long the doctor may take for a `NodeQuery`.
+
+
 class NodeQuery(msgspec.Struct, frozen=True, kw_only=True, tag="node-query"):
     """Read something on this node for the user who sent `proof`.
 
     The data is a list of names for "agents", the XML of `agent` for "metadata", a JSON list of `HistoryChange` for
     "history", a `LogExcerpt` as JSON for "log", and a JSON list of (key, milliseconds) for "durations".
-    It is a `DoctorReport` as JSON for "doctor", and the CIB of the history's entry `number` for "configuration".
+    It is a `DoctorReport` as JSON for "doctor" and "check", and the CIB of the history's entry `number` for "configuration".
     `since` and `until` are wall-clock seconds.
     """
 
     serial: int = 0
     proof: str
-    subject: Literal["agents", "metadata", "history", "log", "durations", "verdicts", "doctor", "configuration", "drbd"]
+    subject: Literal[
+        "agents", "metadata", "history", "log", "durations", "verdicts", "doctor", "check", "configuration", "drbd"
+    ]
     agent: str = ""
     number: str = ""
     since: int = 0
@@ -112,15 +117,6 @@ class NodeQuery(msgspec.Struct, frozen=True, kw_only=True, tag="node-query"):
     proposals: tuple[ParameterProposal, ...] = ()  # For "verdicts", whose data is a list of `AgentVerdict`.
     # For "drbd", whose data is a list of `DrbdReport`: the name and the configuration file of each DRBD resource.
     drbd_resources: tuple[tuple[str, str], ...] = ()
-
-
-class RefreshVerdictRequest(msgspec.Struct, frozen=True, kw_only=True, tag="refresh-verdict"):
-    """Run the doctor so that it publishes its failover verdict, unless it has run for this reason a short while ago.
-
-    Anonymous scrapes of the metrics cause this request, so it has no parameters. The reply comes at once, without data.
-    """
-
-    serial: int = 0
 
 
 class HistoryChange(msgspec.Struct, frozen=True, kw_only=True):
@@ -156,7 +152,6 @@ Request = Union[
     LogOutRequest,
     ForwardedRequest,
     NodeQuery,
-    RefreshVerdictRequest,
 ]
 
 

@@ -29,6 +29,7 @@ class ReportedFailover(msgspec.Struct, frozen=True, kw_only=True):
 
     services: tuple[str, ...]
     answer: FailoverAnswer
+    is_at_risk: bool = False
     may_run_twice: bool = False
     sentences: tuple[Translations, ...] = ()
     gaps: tuple[ReportedFinding, ...] = ()

@@ -30,6 +30,7 @@ from quorate.model.storage.drbd import DrbdReport
 from quorate.model.words import in_words
 
 PEER_RPC_GROUP: Final = "quorate.courier"
+BACKGROUND_VARIABLE = "QUORATE_BACKGROUND"  # If it is set, a program's requests have `is_background`.
 PIECE_BYTES: Final = 48 * 1024  # The size of one piece of an answer, which is one group message.
 ANSWER_BYTES_MAX: Final = 16 * 1024 * 1024  # Per node.
 FRAME_BYTES_MAX: Final = 64 * ANSWER_BYTES_MAX
@@ -230,6 +231,7 @@ class PeerRequest(msgspec.Struct, frozen=True, kw_only=True):
     work: PeerTask
     nodes: tuple[str, ...] | None = None
     timeout_ms: int = 30_000
+    is_background: bool = False  # Nobody waits for it, so a node spends time rather than memory.
 
 
 class PingRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -273,6 +275,7 @@ class PeerTaskMessage(msgspec.Struct, frozen=True, kw_only=True, tag="ask"):
     id: str
     nodes: tuple[str, ...]
     work: PeerTask
+    is_background: bool = False  # See `PeerRequest`.
 
 
 class AnswerPiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):

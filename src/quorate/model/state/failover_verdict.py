@@ -14,6 +14,8 @@ from quorate.model.encoding.decoding import decoded
 
 ATTRIBUTE = "#failover-verdict"
 SERVICES_MAX = 300  # Only the worst are kept, so that the attribute stays small.
+RENEWAL_AGE_S = 3600  # The nodes are compared again after this time, even if the cluster has not changed.
+READY_AGE_S_MAX = 2 * RENEWAL_AGE_S
 
 
 class FailoverAnswer(enum.Enum):
@@ -35,6 +37,7 @@ class StoredServiceVerdict(msgspec.Struct, frozen=True, kw_only=True, omit_defau
     answer: FailoverAnswer
     outage_ms: int | None = None  # An estimate for a node that falls silent. None if there is none.
     may_run_twice: bool = False  # False too for a service that is declared harmless.
+    is_at_risk: bool = False  # The answer is unknown because of something that was found, not for lack of a check.
     is_compared: bool = False  # The nodes were compared completely, and do not differ in what the service needs.
 
 
@@ -45,6 +48,10 @@ class StoredVerdict(msgspec.Struct, frozen=True, kw_only=True):
     stored_at: int
     state_digest: int  # This identifies the state of the cluster for which the answers hold.
     services: tuple[StoredServiceVerdict, ...] = ()
+    is_tested: bool = False  # The comparison included the services' own tests. That of 0.5.0 may not have.
+    # The primitives that a node could not start, each with that node, and those of them that only a test has shown.
+    failing_starts: tuple[tuple[str, str], ...] = ()
+    failing_tests: tuple[tuple[str, str], ...] = ()
 
 
 _decoder = msgspec.json.Decoder(StoredVerdict)
@@ -53,7 +60,13 @@ _decoder = msgspec.json.Decoder(StoredVerdict)
 def format_verdict(verdict: StoredVerdict) -> str:
     """Return the value of the attribute."""
     worst_first = sorted(verdict.services, key=lambda service: (service.answer.rank, not service.may_run_twice))
-    return msgspec.json.encode(msgspec.structs.replace(verdict, services=tuple(worst_first[:SERVICES_MAX]))).decode()
+    bounded = msgspec.structs.replace(
+        verdict,
+        services=tuple(worst_first[:SERVICES_MAX]),
+        failing_starts=verdict.failing_starts[:SERVICES_MAX],
+        failing_tests=verdict.failing_tests[:SERVICES_MAX],
+    )
+    return msgspec.json.encode(bounded).decode()
 
 
 def parse_verdict(text: str) -> StoredVerdict | None:

@@ -47,7 +47,7 @@ from .node_queries import NodeQueries, require_permission
 # manager enforces ACLs in addition. The scope `read` may only query the status. The scope `operate` may do what the
 # console's buttons do: its configuration changes are checked against `OPERATE_XPATHS`, by the same functions that
 # enforce ACLs. Without a user, the console may only read the status without the configuration's secrets, and forward
-# signed answers to alerts. It may also have the failover verdict renewed.
+# signed answers to alerts.
 
 
 _FOLLOW_UP_REQUESTS: Final = (protocol.Fate, protocol.WaitIdle)  # These only ask about requests that were already made.
@@ -275,9 +275,6 @@ class ConsoleSocket:
                 require_permission(principal, request)
                 with self._request_slot(principal.user, request):
                     await _send(writer, _reply(request, data=await self._node_queries.answer(request)))
-            case console_logins.RefreshVerdictRequest():
-                self._node_queries.refresh_verdict(self._report_error)
-                await _send(writer, _reply(request))
             case console_logins.AuthenticateRequest():  # identify the user to whom a credential belongs
                 await _send(writer, _reply(request, data=await self._identify(request.proof)))
             case console_logins.CheckLoginLinkRequest():

@@ -19,7 +19,7 @@ import msgspec
 from quorate.host import clock
 from quorate.model import python
 from quorate.model.ids import SECOND
-from quorate.model.messages.console_logins import AuthenticatedUser, NodeQuery
+from quorate.model.messages.console_logins import DOCTOR_SECONDS_MAX, AuthenticatedUser, NodeQuery
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.state.history import DIRECTORY as HISTORY_DIRECTORY
@@ -29,7 +29,6 @@ from .judge import ConsoleRequestRefused
 AGENT_CHARACTERS_MAX = 256
 AGENT_CACHE_NS = 10 * SECOND  # A newly installed agent appears after this time.
 DURATIONS_CACHE_NS = 30 * SECOND
-REFRESH_PAUSE_NS = 300 * SECOND  # The pause after each run of the doctor that no user has asked for.
 _EXCERPTS_MODULE = "quorate.tools.report.excerpts"
 CACHED_ANSWERS_MAX = 16
 LOG_PERIOD_SECONDS_MAX = 3600
@@ -43,6 +42,7 @@ _SCOPES_BY_SUBJECT = {
     "log": ("operate", "configure"),
     "durations": ("operate", "configure"),
     "doctor": ("read", "operate", "configure"),
+    "check": ("operate", "configure"),  # It makes all nodes run the services' tests.
     "configuration": ("configure",),
 }
 _ENTRY_NUMBER = re.compile(r"[0-9][0-9.~]{0,63}")
@@ -64,7 +64,7 @@ def require_permission(principal: AuthenticatedUser, query: NodeQuery) -> None:
         raise ConsoleRequestRefused("insufficient-priv", say("commit.needs-root"))
     if principal.is_restricted and query.subject in ("history", "log", "configuration"):
         raise ConsoleRequestRefused("insufficient-priv", say("forms.restricted", user=principal.user))
-    if principal.is_restricted and query.subject == "doctor":
+    if principal.is_restricted and query.subject in ("doctor", "check"):
         raise ConsoleRequestRefused("insufficient-priv", say("forms.doctor-restricted", user=principal.user))
 
 
@@ -78,14 +78,6 @@ class NodeQueries:
         self._agent_lock, self._file_lock = asyncio.Lock(), asyncio.Lock()
         self._config, self._doctor_lock = config, asyncio.Lock()
         self._answers: dict[Hashable, object] = {}
-        self._refresh_task: asyncio.Task[None] | None = None
-        self._next_refresh_at = 0
-
-    def refresh_verdict(self, report_error: Callable[[str], None]) -> None:
-        """Start the doctor in the background, unless it is running or the pause after the last refresh is not over."""
-        is_running = self._doctor_lock.locked() or (self._refresh_task is not None and not self._refresh_task.done())
-        if not is_running and clock.now() >= self._next_refresh_at:
-            self._refresh_task = asyncio.create_task(self._refresh_verdict(report_error))
 
     async def answer(self, query: NodeQuery) -> object:
         """Return the data of the reply. Raises ConsoleRequestRefused."""
@@ -95,8 +87,8 @@ class NodeQueries:
             return await self._compute_once(self._file_lock, key, _run_program, *argv)
         if query.subject == "configuration":
             return await self._past_configuration(query.number)
-        if query.subject == "doctor":
-            return await self._run_doctor()
+        if query.subject in ("doctor", "check"):
+            return await self._run_doctor(is_full=query.subject == "check")
         if query.subject == "durations":
             key = "durations", clock.now() // DURATIONS_CACHE_NS
             argv = python.command_argv("prove", "--print-durations", str(self._state_dir), self._node)
@@ -120,18 +112,11 @@ class NodeQueries:
             return await self._compute_once(self._agent_lock, period, _list_agents)
         return await self._compute_once(self._agent_lock, (period, query.agent), _load_metadata, query.agent)
 
-    async def _refresh_verdict(self, report_error: Callable[[str], None]) -> None:
-        try:
-            await self._run_doctor()
-        except (ConsoleRequestRefused, OSError) as error:
-            report_error(f"the doctor could not renew the failover verdict: {error}")
-        finally:
-            self._next_refresh_at = clock.now() + REFRESH_PAUSE_NS
-
-    async def _run_doctor(self) -> bytes:
-        argv = python.command_argv("doctor", "--for-console", "--config", str(self._config))
+    async def _run_doctor(self, *, is_full: bool) -> bytes:
+        options = ("--for-console",) if is_full else ("--for-console", "--reuse")
+        argv = python.command_argv("doctor", *options, "--config", str(self._config))
         async with self._doctor_lock:
-            return await asyncio.to_thread(_run_program, *argv, environ=os.environ)
+            return await asyncio.to_thread(_run_program, *argv, environ=os.environ, seconds=DOCTOR_SECONDS_MAX)
 
     async def _past_configuration(self, number: str) -> bytes:
         if _ENTRY_NUMBER.fullmatch(number):
@@ -205,11 +190,11 @@ def _load_metadata(agent: str) -> bytes:
         raise ConsoleRequestRefused("error", failure.message, ExitCode.ERROR) from None
 
 
-def _run_program(*argv: str, environ: Mapping[str, str] | None = None) -> bytes:
+def _run_program(*argv: str, environ: Mapping[str, str] | None = None, seconds: int = EXCERPT_TIMEOUT_SECONDS) -> bytes:
     from quorate.base.checks.programs import run
 
-    result = run(list(argv), environ=environ, seconds=EXCERPT_TIMEOUT_SECONDS, bytes_max=None)
+    result = run(list(argv), environ=environ, seconds=seconds, bytes_max=None)
     if result.code != 0:
-        reason = result.errors.strip().rpartition("\n")[2] or f"no answer within {EXCERPT_TIMEOUT_SECONDS} s"
+        reason = result.errors.strip().rpartition("\n")[2] or f"no answer within {seconds} s"
         raise ConsoleRequestRefused("error", say("forms.unreadable", why=reason), ExitCode.ERROR)
     return result.data

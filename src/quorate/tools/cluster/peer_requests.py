@@ -184,7 +184,12 @@ def ask_peers(
     """
     path = os.path.join(run_dir(environ), peer_requests.SOCKET_NAME)
     body = peer_requests.encode(
-        peer_requests.PeerRequest(work=request, nodes=nodes, timeout_ms=int(timeout_seconds * 1000))
+        peer_requests.PeerRequest(
+            work=request,
+            nodes=nodes,
+            timeout_ms=int(timeout_seconds * 1000),
+            is_background=peer_requests.BACKGROUND_VARIABLE in environ,
+        )
     )
     return _exchange(path, body, timeout_seconds, margin_seconds)
 

@@ -41,6 +41,7 @@ def _reported_failover(paragraph: VerdictParagraph) -> ReportedFailover:
     return ReportedFailover(
         services=paragraph.services,
         answer=paragraph.answer,
+        is_at_risk=paragraph.is_at_risk,
         may_run_twice=paragraph.may_run_twice,
         sentences=tuple(map(_translate, paragraph.sentences)),
         gaps=tuple(_reported_finding(gap.finding) for gap in paragraph.gaps[:SHOWN_GAPS_MAX]),

@@ -7,6 +7,7 @@ import os
 import msgspec
 
 from quorate.diagnosis.doctor import DoctorFacts, summarize_health
+from quorate.diagnosis.doctor.drills import TEST_CODES, list_failing_starts
 from quorate.diagnosis.doctor.failover_verdict import FailoverVerdict, Overlap
 from quorate.diagnosis.doctor.verdict_summary import digest_state
 from quorate.model.messages import protocol
@@ -34,9 +35,15 @@ def condense_verdict(facts: DoctorFacts, verdict: FailoverVerdict) -> StoredVerd
                 answer=service.answer,
                 outage_ms=service.outage_ms,
                 may_run_twice=service.overlap is Overlap.POSSIBLE,
+                is_at_risk=service.is_at_risk,
                 is_compared=service.is_compared,
             )
             for service in verdict.services
+        ),
+        is_tested=True,
+        failing_starts=list_failing_starts(facts.readiness_problems),
+        failing_tests=list_failing_starts(
+            problem for problem in facts.readiness_problems if problem.localized_message.code in TEST_CODES
         ),
     )
 

@@ -9,7 +9,7 @@ from quorate.diagnosis.doctor import Finding, explanation_of
 from quorate.diagnosis.doctor.drills import READINESS_CODES
 from quorate.diagnosis.doctor.failover_verdict import FailoverVerdict, Overlap
 from quorate.diagnosis.doctor.verdict_gaps import Effect, Gap
-from quorate.diagnosis.doctor.verdict_sentences import arrange_verdict, describe_service
+from quorate.diagnosis.doctor.verdict_sentences import VerdictParagraph, arrange_verdict, describe_service
 from quorate.model.masking.masks import mask_commands
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.failover_verdict import FailoverAnswer
@@ -33,7 +33,7 @@ def format_failover(verdict: FailoverVerdict, findings: Sequence[Finding], width
         lines += wrap_paragraph(_sentence(say("verdict.unprotected")), width, "  ")
     shown_findings: list[Finding] = []
     for paragraph in arrange_verdict(verdict):
-        heading = _HEADINGS[paragraph.answer] + (", COULD RUN TWICE" if paragraph.may_run_twice else "")
+        heading = format_heading(paragraph)
         lines += wrap_paragraph(f"{heading}: {', '.join(paragraph.services)}", width, "  ")
         lines += wrap_paragraph(" ".join(map(_sentence, paragraph.sentences)), width, "     ")
         for gap in paragraph.gaps[:SHOWN_GAPS_MAX]:
@@ -45,6 +45,11 @@ def format_failover(verdict: FailoverVerdict, findings: Sequence[Finding], width
         if (hidden_count := len(paragraph.gaps) - SHOWN_GAPS_MAX) > 0:
             lines.append(f"     `quorate doctor --json` lists {hidden_count} more.")
     return [*lines, ""]
+
+
+def format_heading(paragraph: VerdictParagraph) -> str:
+    answer = "AT RISK" if paragraph.is_at_risk else _HEADINGS[paragraph.answer]
+    return answer + (", COULD RUN TWICE" if paragraph.may_run_twice else "")
 
 
 def format_brief_failover(verdict: FailoverVerdict) -> list[str]:
@@ -84,6 +89,7 @@ def failover_as_dict(verdict: FailoverVerdict) -> dict[str, Any]:
             {
                 "service": service.service,
                 "answer": service.answer.value,
+                "at_risk": service.is_at_risk,
                 "lost_node": service.takeover.lost_node if service.takeover is not None else None,
                 "targets": service.takeover.target_nodes if service.takeover is not None else (),
                 "estimate_ms": service.outage_ms,

@@ -74,9 +74,9 @@ def nodes(monkeypatch):
 
 
 @pytest.mark.parametrize("is_polled", [False, True])
-def test_only_a_user_runs_the_tests(nodes, is_polled):
+def test_every_comparison_runs_the_tests(nodes, is_polled):
     assert nodes.run_doctor(is_polled=is_polled) == "ready"
-    assert nodes.requests == {(SERVICES, not is_polled)} and not nodes.checks
+    assert nodes.requests == {(SERVICES, True)} and not nodes.checks
 
 
 def test_a_poll_reuses_a_comparison_for_an_hour(nodes):
@@ -84,7 +84,7 @@ def test_a_poll_reuses_a_comparison_for_an_hour(nodes):
     assert nodes.run_doctor(is_polled=True, after_s=3599) == "ready"
     assert not nodes.requests and nodes.verdict.checked_at == NOW
     nodes.run_doctor(is_polled=True, after_s=3600)
-    assert nodes.requests == {(SERVICES, False)} and nodes.verdict.checked_at == NOW + 3600
+    assert nodes.requests == {(SERVICES, True)} and nodes.verdict.checked_at == NOW + 3600
 
 
 @pytest.mark.parametrize(
@@ -106,17 +106,30 @@ def test_a_service_for_which_the_verdict_had_no_room_is_compared_again(nodes, mo
     monkeypatch.setattr(for_doctor, "SERVICES_MAX", 1)
     nodes.verdict = replace(nodes.verdict, services=nodes.verdict.services[:1])
     nodes.run_doctor(is_polled=True)
-    assert nodes.requests == {(("other",), False)}
+    assert nodes.requests == {(("other",), True)}
 
 
-def test_a_failed_test_counts_until_a_user_sees_it_pass(nodes):
-    nodes.failing_tests.add(("n2", "app"))
-    assert nodes.run_doctor(is_polled=False) == "not-ready"
+@pytest.mark.parametrize("failing_nodes", [("n2",), ("n1", "n2")])
+def test_any_run_finds_a_failing_test_and_its_repair(nodes, failing_nodes):
+    nodes.failing_tests = {(node, "app") for node in failing_nodes}
+    assert nodes.run_doctor(is_polled=True) == "not-ready"
+    assert nodes.verdict.failing_starts == nodes.verdict.failing_tests == tuple(("app", node) for node in failing_nodes)
     nodes.failing_tests.clear()
-    assert nodes.run_doctor(is_polled=True) == "not-ready" and nodes.requests == {(("app",), False)}
-    assert nodes.run_doctor(is_polled=True, after_s=7200) == "not-ready"
-    assert nodes.run_doctor(is_polled=False) == "ready"
-    assert nodes.run_doctor(is_polled=True, after_s=7200) == "ready"
+    assert nodes.run_doctor(is_polled=True) == "ready" and nodes.requests == {(("app",), True)}
+    assert not nodes.verdict.failing_starts and not nodes.checks["app"].problems
+
+
+def test_the_tests_also_run_beside_managed_storage(nodes):
+    resources = APP + resource("other", "ocf:heartbeat:Filesystem") + POWER
+    nodes.run_doctor(is_polled=True, state=pair(up("power", *SERVICES), resources=resources))
+    assert nodes.requests == {(SERVICES, True)}
+
+
+def test_a_verdict_without_the_tests_is_not_reused(nodes):
+    nodes.run_doctor(is_polled=True)
+    nodes.verdict = replace(nodes.verdict, is_tested=False)
+    nodes.run_doctor(is_polled=True)
+    assert nodes.requests == {(SERVICES, True)}
 
 
 def test_a_silent_node_neither_loses_its_failed_test_nor_hides_that_of_another(nodes):
@@ -163,4 +176,4 @@ def test_a_service_that_is_compared_alone_may_use_the_link_of_another(nodes, mon
     services = tuple(replace(entry, is_compared=entry.service != "app") for entry in nodes.verdict.services)
     nodes.verdict = replace(nodes.verdict, services=services)
     assert nodes.run_doctor(is_polled=True, state=state) == "ready"
-    assert nodes.requests == {(SERVICES, False)}
+    assert nodes.requests == {(SERVICES, True)}

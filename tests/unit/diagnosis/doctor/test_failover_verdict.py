@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from quorate.diagnosis.doctor import (
     FINDING_CODES,
@@ -17,7 +18,7 @@ from quorate.tools.doctor.publishing import condense_verdict
 from quorate.tools.doctor.verdict_text import failover_as_dict, format_failover
 from tests import build
 
-from .failover_helpers import CASES, HARMLESS, answer, facts_of, judge, pair
+from .failover_helpers import CASES, HARMLESS, answer, facts_of, judge, lack, pair
 from .states import APP, DB, NOW, PING, POWER, history, promoted, ran, resource, up
 from .verdict_helpers import MATRIX
 
@@ -105,13 +106,35 @@ def test_the_status_shows_a_verdict_only_for_the_state_that_was_checked():
     stored = parse_verdict(format_verdict(condense_verdict(facts, judge(facts))))
     assert line(pair(), None)[0] == "unknown"
     assert line(pair(), stored)[0] == "ready" and line(pair(), stored)[1].endswith("checked 3 minutes ago")
-    for changed_state in (pair(standby=(2,)), pair(up("power"), up("app")), pair(away={2: "down"})):
-        assert line(changed_state, stored)[0] == "unknown"
+    assert line(pair(up("power"), up("app")), stored)[0] == "unknown"
+    assert line(pair(), replace(stored, is_tested=False))[0] == "unknown"
+    for changed_state in (pair(standby=(2,)), pair(away={2: "down"})):
+        for verdict in (stored, None):  # The verdict ends with the membership of the node that has made it.
+            answer, text = line(changed_state, verdict)
+            assert answer == "not-ready" and "n2" in text
+
+
+@pytest.mark.parametrize(
+    ("case", "level", "text"),
+    [
+        ("healthy", "ok", "All is well"),
+        ("the standby lacks the unit", "warning", "Failover: NOT READY for app"),
+        ("the nodes were not compared", "notice", "not known whether a failover would work"),
+        ("differ", "warning", "Failover: AT RISK for app"),
+    ],
+)
+def test_all_is_well_only_beside_a_failover_that_is_ready(case, level, text):
+    facts = CASES[case][0] if case in CASES else facts_of(pair(), readiness_problems=(lack("n2", severity="warning"),))
+    stored = condense_verdict(facts, judge(facts))
+    reply = pair().reply(failover_verdict=stored)
+    (point,) = points = summarize_health(Cib.parse(reply.cib), NOW, reply)
+    assert point.level == level and text in in_words(point.message)
+    assert summarize_verdict(Cib.parse(reply.cib), NOW, reply, points).is_current
 
 
 def test_an_outdated_line_still_names_what_was_not_ready():
     facts = CASES["the standby lacks the unit"][0]
-    reply = pair(standby=(2,)).reply(failover_verdict=condense_verdict(facts, judge(facts)))
+    reply = pair(up("power"), up("app")).reply(failover_verdict=condense_verdict(facts, judge(facts)))
     cib = Cib.parse(reply.cib)
     summary = summarize_verdict(cib, NOW, reply, summarize_health(cib, NOW, reply))
     assert summary.answer is FailoverAnswer.UNKNOWN and "NOT READY for app" in in_words(summary.message)

@@ -138,6 +138,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "orphan": ("An action of a previous manager ({what}, process {pid}): {outcome}",),
     # a part is an optional function of a node, such as its alerts
     "part-disabled": ('The part "{part}" is disabled after an error in quorate: {error}. Services keep running',),
+    "verdict-not-renewed": ("Could not check whether a failover would work: {why}. Run `quorate doctor`",),
     "internal-error": ("Internal error in quorate: {at}",),
     "self-fencing": (
         "This node self-fences ({how}): {cause}",

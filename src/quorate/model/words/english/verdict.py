@@ -7,16 +7,19 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     # The line in the status.
     "unchecked": "unknown; run `quorate doctor`",
-    "outdated": "unknown, because the cluster has changed since the check {age}; run `quorate doctor`",
+    "outdated": "unknown, because the cluster has changed since the check {age}. The next one follows by itself; "
+    "`quorate doctor` checks now",
     "outdated-not-ready": "unknown, because the cluster has changed since the check {age}, which said NOT READY for "
     "{names:several}{twice}; run `quorate doctor`",
     "outdated-twice": "unknown, because the cluster has changed since the check {age}, which found that "
     "{names:several} COULD RUN TWICE; run `quorate doctor`",
+    "line-blocked": "NOT READY: {why}",
     "line": "{answer}{twice}; checked {age}",
     "line-with-gaps": "{answer}{twice}; checked {age}; see `quorate doctor`",
     "line-ready": "ready",
     "line-ready-in": "ready, within about {seconds} s",
     "line-not-ready": "NOT READY for {names:several}",
+    "line-at-risk": "AT RISK for {names:several}",
     "line-unknown": "unknown for {names:several}",
     "line-no-services": "no service is to run",
     "line-twice": "; {names:several} COULD RUN TWICE",
@@ -24,9 +27,17 @@ SENTENCES: Mapping[str, str] = {
     "minutes-ago": "{count} minutes ago",
     "hours-ago": "{count} hours ago",
     "days-ago": "{count} days ago",
+    # Points of the health summary.
+    "failover-not-ready": "Failover: {answer}{twice}",
+    "failover-unknown": "{services} {services:service is running|services are running}, but it is not known whether "
+    "a failover would work",
+    # The preview of a move.
+    "found-failing": "the check {age} found that {node} could not start {names:several}. After a repair, run "
+    "`quorate doctor`",
     # The doctor's report.
     "question": "Will a failover work?",
     "answer-ready": "Ready",
+    "answer-at-risk": "At risk",
     "answer-unknown": "Unknown",
     "answer-not-ready": "Not ready",
     "unprotected": "Nothing protects this cluster against split brain: no fence device or watchdog stops a node that "

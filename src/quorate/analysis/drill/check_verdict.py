@@ -1,0 +1,73 @@
+"""Gives `quorate drill --check` the doctor's verdict on a failover, of which its comparison is only one part.
+
+The exit code is about the comparison alone. The conclusion says READY only if the verdict does.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from quorate.diagnosis.doctor import examine_cluster
+from quorate.diagnosis.doctor.failover_verdict import FailoverVerdict
+from quorate.diagnosis.doctor.verdict_sentences import arrange_verdict
+from quorate.model.masking.masks import mask_commands
+from quorate.model.state.failover_verdict import FailoverAnswer
+from quorate.model.words import in_words
+from quorate.tools.doctor.gathering import gather_facts
+from quorate.tools.doctor.verdict_text import failover_as_dict, format_heading
+
+from . import text
+from .check import ReadinessCheckResult
+from .for_doctor import with_comparison_result, with_node_comparison
+from .verdict import judge_and_publish
+
+
+def judge_checked_services(
+    config: Path, environ: Mapping[str, str], result: ReadinessCheckResult, *, is_partial: bool
+) -> FailoverVerdict:
+    """Publish the verdict on all services, and return that on those of `result`. Raises SettingsError."""
+    gathered = gather_facts(config, None, environ)
+    if is_partial:  # A service also needs those that it follows.
+        gathered = with_node_comparison(gathered, environ, is_polled=False)
+    else:  # The doctor has findings of its own about what starts at boot.
+        problems = tuple(one for one in result.problems if not one.localized_message.code.startswith("boot."))
+        gathered = with_comparison_result(gathered, replace(result, problems=problems), result.at)
+    failover = judge_and_publish(gathered, examine_cluster(gathered.facts))
+    names = {service.id for service in result.services}
+    return replace(failover, services=tuple(entry for entry in failover.services if entry.service in names))
+
+
+def format_check(result: ReadinessCheckResult, failover: FailoverVerdict) -> list[str]:
+    *lines, _ = text.format_check(result)
+    for paragraph in arrange_verdict(failover):
+        line = f"{'FAILOVER':<13} {', '.join(paragraph.services)}: {format_heading(paragraph)}"
+        if paragraph.gaps and paragraph.answer is not FailoverAnswer.READY:
+            line += f". {mask_commands(in_words(paragraph.gaps[0].finding.problem))}"
+        lines.append(line)
+    return [*lines, _format_summary(result, failover)]
+
+
+def format_json(result: ReadinessCheckResult, failover: FailoverVerdict) -> str:
+    fields = json.loads(text.format_json(result))
+    fields |= {"verdict": _format_summary(result, failover), "failover": failover_as_dict(failover)}
+    return json.dumps(fields, indent=2, ensure_ascii=False)
+
+
+def _format_summary(result: ReadinessCheckResult, failover: FailoverVerdict) -> str:
+    """Return the comparison's conclusion, unless that of the verdict is worse."""
+    worst, exit_code = next(iter(failover.services), None), text.exit_code(result)
+    if worst is None or worst.answer is FailoverAnswer.READY or exit_code == text.EXIT_NOT_READY:
+        return text.format_summary(result)
+    names = ", ".join(entry.service for entry in failover.services if entry.answer is worst.answer)
+    if worst.answer is FailoverAnswer.NOT_READY:
+        return f"NOT READY: the cluster would not fail {names} over; `quorate doctor` says what to do"
+    if exit_code == text.EXIT_READY:
+        return (
+            f"UNKNOWN: nothing was found that would keep {' and '.join(result.nodes)} from starting {names}, but the "
+            "failover is in doubt; `quorate doctor` says what to do"
+        )
+    return text.format_summary(result)
