@@ -87,6 +87,7 @@ class Invocation(msgspec.Struct, kw_only=True):
     # Whether the shell stops a service before it deletes it. The simulator leaves that to the core, as cibadmin does.
     stops_before_removal: bool = True
     is_standby_checked: bool = False  # A calling command has already checked what its standby does to the services.
+    has_own_preview: bool = False  # The caller times the outages itself, so the command prints no estimate.
     shell_words: tuple[str, ...] = ()  # The command of the crm shell on whose behalf this command runs, if any.
 
     def now(self) -> LocalTime:
@@ -186,6 +187,7 @@ class Invocation(msgspec.Struct, kw_only=True):
             may_run_agents=self.may_run_agents,
             stops_before_removal=self.stops_before_removal,
             is_standby_checked=self.is_standby_checked,
+            has_own_preview=self.has_own_preview,
             shell_words=self.shell_words,
         )
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.replication.stored import apply_stored_change
 from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
@@ -21,7 +20,7 @@ from ..reading.snapshot import parse_cib
 from ..reading.texts import message_text
 from .changes import StagedChange
 from .plan import PlanContext
-from .trial import patch_log_entry
+from .trial import apply_patch
 
 
 class NodeQuestions(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,8 +46,7 @@ def check_staged_change(
     """
     current = parse_cib(context.full_status)
     target = current.copy()
-    if refusal := apply_stored_change(target, patch_log_entry(change.patch, context.now), is_new=True):
-        raise CommandRefused(ExitCode.CONFIG, refusal)
+    apply_patch(target, change.patch, context.now)
     drbd_resources, nodes = find_new_drbd_resources(current, target), list_node_names(current)
     if answers is None:
         proposals, answers = find_proposals(current, target, context.now), NodeAnswers()

@@ -19,7 +19,6 @@ from lxml import etree
 
 from quorate.console.reading.snapshot import parse_cib
 from quorate.core.access.changes import attribute_limit_refusal
-from quorate.core.replication.stored import apply_stored_change
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.cib.agent_state import find_state_changes, has_services, keep_agent_state
 from quorate.model.cib.masks import MaskedValue, find_new_masks, find_starred_attributes
@@ -38,7 +37,7 @@ from ..reading.texts import message_text
 from ..reading.titles import format_title
 from ..values import Change, Effects, Text
 from .plan import PlanContext, add_sections, effects_of
-from .trial import difference_between, patch_log_entry
+from .trial import apply_patch, difference_between
 
 # Staged changes survive a restart of the console in a file in the state directory, which is opened with root
 # privileges. The file has one line for each staged change and one for each dropped change. It may contain secrets from
@@ -174,8 +173,7 @@ def staged_effects(change: StagedChange, context: PlanContext) -> Effects:
 def cib_with_change(change: StagedChange, context: PlanContext) -> bytes:
     """Return the complete CIB with the change applied. Raises CommandFailed if the cluster would refuse the change."""
     full_cib = parse_cib(context.full_status)
-    if refusal := apply_stored_change(full_cib, patch_log_entry(change.patch, context.now), is_new=True):
-        raise CommandFailed(ExitCode.CONFIG, refusal)
+    apply_patch(full_cib, change.patch, context.now)
     return full_cib.serialize()
 
 

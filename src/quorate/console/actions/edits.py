@@ -14,14 +14,15 @@ from lxml import etree
 from quorate.model.agents import AgentMetadata
 from quorate.model.cib import Cib
 from quorate.model.reports import ExitCode
-from quorate.model.sentences import Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.words import error_message
 from quorate.tools.commands.resources import running_nodes
 from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.language.kinds import objects
 from quorate.tools.shell.language.lexer import LanguageError
 
 from ..cluster import CommandRefused
-from ..configuration_values import Edits
+from ..configuration_values import Edit, Edits
 from ..reading.definitions import configuration_version
 from ..reading.snapshot import build_snapshot
 from ..reading.texts import mask_secrets, message_text, plain_text
@@ -73,8 +74,8 @@ def stage_edits(
     for edit in edits.edits:
         try:
             notes += apply_edit(target, edit, registry)
-        except (LanguageError, ValueError) as error:  # lxml raises ValueError for control characters.
-            raise CommandRefused(ExitCode.DATAERR, f"{edit.id}: {error}") from None
+        except (LanguageError, ValueError) as error:
+            raise CommandRefused(ExitCode.DATAERR, _describe_error(edit, error)) from None
         target.invalidate_caches()
     notes += convert_addresses(current, target, {})
     # An upload or a restore, which has no base, may delete what runs. Its preview names the stops.
@@ -82,14 +83,10 @@ def stage_edits(
     findings = _new_findings(current, target, registry, context.now)
     if registry.missing:
         return sorted(registry.missing)
-    if errors := [finding.text for finding in findings if finding.is_error]:
-        raise CommandRefused(ExitCode.CONFIG, "\n".join(errors))
+    if errors := tuple(line for finding in findings if finding.is_error for line in _lines_of(finding.message)):
+        raise CommandRefused(ExitCode.CONFIG, say("checks.lines", lines=errors))
     # The shell's other notes are advice that the preview gets from the doctor.
-    texts = [
-        plain_text(mask_secrets(finding.text), "warning")
-        for finding in findings
-        if finding.is_from_metadata or not finding.is_note
-    ]
+    texts = [_warning(finding.message) for finding in findings if finding.is_from_metadata or not finding.is_note]
     texts += [plain_text(mask_secrets(note), "notice") for note in notes]
     texts += [
         message_text(say("forms.outer-space", name=edit.id, field=name), "warning")
@@ -103,6 +100,25 @@ def stage_edits(
     change = stage_cib(context, current, target, (*earlier_texts, *texts))
     require_bounded(change)
     return change
+
+
+def _describe_error(edit: Edit, error: LanguageError | ValueError) -> LocalizedText:
+    if "XML compatible" in str(error):  # That is how lxml refuses control characters.
+        return say("forms.control-character", name=edit.id)
+    if str(error).startswith(f"{edit.id}: "):
+        return error_message(error)
+    return say("flaws.at", place=edit.id, problem=error_message(error))
+
+
+def _lines_of(message: LocalizedText) -> tuple[LocalizedText, ...]:
+    lines = message.fields["lines"] if isinstance(message, Sentence) and message.code == "checks.lines" else None
+    return lines if isinstance(lines, tuple) else (message,)
+
+
+def _warning(message: LocalizedText) -> Text:
+    if isinstance(message, Sentence):
+        return message_text(message, "warning")
+    return plain_text(mask_secrets(message), "warning")
 
 
 def _is_lasting(note: Text, edits: Edits) -> bool:

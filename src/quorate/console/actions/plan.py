@@ -21,7 +21,6 @@ from lxml import etree
 from quorate.console.reading.snapshot import parse_cib
 from quorate.core.access import changes
 from quorate.core.access.visible import RESOURCE_TAGS, hidden_names, mentions_any, resource_ids_in
-from quorate.core.replication.stored import apply_stored_change
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.diagnosis.doctor import DoctorFacts, Finding, RunningClusterFacts, Severity, examine_cluster
 from quorate.diagnosis.prediction import (
@@ -53,14 +52,14 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
-from quorate.tools.failure import CommandFailed
+from quorate.tools.commands.constraints import find_moves_of_relatives
 from quorate.tools.simulate.summary import SummaryLine, fencing_messages, resource_changes
 
 from ..cluster import CommandRefused
 from ..reading.status import digest
 from ..reading.texts import effect_text, mask_secrets, message_text, plain_text
-from ..values import Answer, ConfirmOff, ConsoleAction, Effects, Fence, Level, Maintenance, Move, Text
-from .trial import ExtraRequest, command_of, difference_between, dry_run_command, patch_log_entry
+from ..values import Answer, Clear, ConfirmOff, ConsoleAction, Effects, Fence, Level, Maintenance, Move, Text
+from .trial import ExtraRequest, apply_patch, command_of, difference_between, dry_run_command, patch_log_entry
 
 # Findings that the doctor (the configuration checker) would report for the new configuration but not for the current
 # one.
@@ -330,8 +329,7 @@ def effects_of(
     _check_change(context, full_cib, patch, extra_requests)
     if patch:
         unchanged_cib = full_cib.copy()
-        if refusal := apply_stored_change(full_cib, patch_log_entry(patch, context.now), is_new=True):
-            raise CommandFailed(ExitCode.CONFIG, refusal)
+        apply_patch(full_cib, patch, context.now)
         if context.settings is not None and context.can_read_all:
             findings = [
                 *findings,
@@ -459,13 +457,18 @@ def _effects_summary(
 
 
 def _leftover_notes(context: PlanContext, action: ConsoleAction, diff_lines: Sequence[str]) -> tuple[Text, ...]:
-    """Return notes on what remains after the action: the constraints of a move, or cluster-wide maintenance mode."""
+    """Return notes on what remains after the action: the constraints of moves, or cluster-wide maintenance mode."""
     if isinstance(action, Maintenance) and not action.on and (action.resource or action.node):
         is_cluster_in_maintenance = options_at(parse_cib(context.full_status), context.now).maintenance_mode
         return (
             (effect_text("warning", "stays-maintained", command="crm maintenance off"),)
             if is_cluster_in_maintenance
             else ()
+        )
+    if isinstance(action, Clear):
+        return tuple(
+            effect_text("warning", "left", name=name, command=f"crm resource clear {owner}")
+            for name, owner in find_moves_of_relatives(context.visible_cib(), action.resource).items()
         )
     if not isinstance(action, Move):
         return ()

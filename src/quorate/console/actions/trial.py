@@ -16,20 +16,20 @@ from lxml import etree
 from quorate.core.access.changes import history_cleared_entry
 from quorate.core.replication.apply import cib_operation_for
 from quorate.core.replication.guard import apply_guarded
-from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, create_patchset, query, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.dates.zones import LocalTime
 from quorate.model.messages import protocol
-from quorate.model.reports import ExitCode
+from quorate.model.reports import ExitCode, exit_description
 from quorate.tools.client import REPLY_TIMEOUT_SECONDS, AnswerT, new_request_id
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.difference import format_difference
 from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands import execute
 
+from ..cluster import CommandRefused
 from ..values import Cleanup, Clear, ConsoleAction, Maintenance, Move, Run, Standby
 
 # The command line (argv) that executes an action.
@@ -200,7 +200,14 @@ def dry_run_command(command: CommandLine, cib: Cib, reply: protocol.StatusReply,
     out, err = io.StringIO(), io.StringIO()
     name, *args = command
     invocation = Invocation(
-        name=name, args=args, out=out, err=err, user="root", wall_clock=lambda: float(now), manager_transport=connection
+        name=name,
+        args=args,
+        out=out,
+        err=err,
+        user="root",
+        wall_clock=lambda: float(now),
+        manager_transport=connection,
+        has_own_preview=True,
     )
     code = execute(invocation)
     messages = tuple(
@@ -232,11 +239,18 @@ def difference_between(current: Cib, target: Cib, now: int, *, can_read_all: boo
         source.attrib.pop("num_updates", "")
     xml: bytes = etree.tostring(patch, encoding="utf-8", xml_declaration=False)
     result = current.copy() if can_read_all else target
-    if can_read_all and (refusal := apply_stored_change(result, patch_log_entry(xml, now), is_new=True)):
-        raise CommandFailed(ExitCode.CONFIG, refusal)
+    if can_read_all:
+        apply_patch(result, xml, now)
     # Compare with `result`, the CIB as the cluster would store it after normalizing it.
     lines = format_difference(current, result)
     return ConfigurationDiff(patch=xml, lines=tuple(lines)) if lines else ConfigurationDiff()
+
+
+def apply_patch(cib: Cib, patch: bytes, now: int) -> None:
+    """Apply a new patch as the cluster would. Raises CommandRefused if the cluster would refuse it."""
+    outcome = apply_guarded(cib, cib_operation_for(patch_log_entry(patch, now), accepted=False))
+    if outcome.rc:
+        raise CommandRefused(ExitCode.CONFIG, outcome.localized_message or exit_description(outcome.rc))
 
 
 def patch_log_entry(patch: bytes, now: int, user: str = "root", groups: tuple[str, ...] = ()) -> entries.Change:

@@ -42,6 +42,14 @@ _MESSAGE_TABLES = (
     "outage",
     "verdict",
     "constraints",
+    "checks",
+    "values",
+    "flaws",
+    "warnings",
+    "rules",
+    "patterns",
+    "addressing",
+    "entry",
 )
 
 

@@ -66,7 +66,7 @@ def configuration_version(cib: Cib) -> str:
 
 def definitions_of(cib: Cib, resource: str = "") -> Definitions:
     """Return all resources, constraints, fencing levels, defaults and cluster properties, or only what concerns one
-    resource: itself, and the constraints on it and on its containers.
+    resource: itself, and the constraints on it, its members and its containers.
     """
     if resource:
         selection = list(_objects_about(cib, resource))
@@ -83,7 +83,7 @@ def _objects_about(cib: Cib, resource: str) -> Iterator[ConfigObject]:
     element = cib.find_configured(resource)
     if element is None or element.tag not in RESOURCE_TAGS:
         return
-    names = [part.get("id", "") for part in (element, *element.iterancestors(*RESOURCE_TAGS))]
+    names = [part.get("id", "") for part in (*element.iter(*RESOURCE_TAGS), *element.iterancestors(*RESOURCE_TAGS))]
     related = (rule for rule in constraints(cib.configuration) if any(refers_to(rule, name) for name in names))
     yield from filter(None, map(object_of, (element, *related)))
 

@@ -13,9 +13,10 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
+from quorate.core.access.visible import RESOURCE_TAGS
 from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Resource, ResourceVariant, Role
-from quorate.model.cib import parse_fragment
+from quorate.model.cib import Cib, parse_fragment
 from quorate.model.dates.time import add_duration, calendar_moment, parse_duration
 from quorate.model.node_names import is_same_name
 from quorate.model.rules import RuleInput, evaluate_rule
@@ -260,7 +261,8 @@ def move_resource(
         )
     if origins == [node] and not force:
         raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
-    _delete_existing(backend, f"cli-ban-{name}-on-{node}", f"cli-prefer-{name}")
+    parts = (name, *member_ids(cluster.cib, name))  # A member's earlier move would hold the whole resource back.
+    _delete_existing(backend, *(id for part in parts for id in (f"cli-ban-{part}-on-{node}", f"cli-prefer-{part}")))
     preference = _serialize_in_section(_new_preference(name, node, promoted, until))
     backend.change("modify", section="constraints", xml=preference, allow_create=True)
     match origins:
@@ -344,6 +346,33 @@ def clear_move_constraints(
     for id in ids:
         backend.change("delete", section="constraints", xml=etree.tostring(etree.Element("rsc_location", id=id)))
     return ids
+
+
+def member_ids(root: etree._Element, resource: str) -> list[str]:
+    """Return the ids of all resources inside a group, clone or bundle. `root` is the CIB's element."""
+    return [
+        member.get("id", "")
+        for element in root.iterfind("configuration/resources//*")
+        if element.tag in RESOURCE_TAGS and element.get("id") == resource
+        for member in element.iterdescendants(*RESOURCE_TAGS)
+    ]
+
+
+def find_moves_of_relatives(cib: Cib, resource: str) -> dict[str, str]:
+    """Return the moves and bans that also hold a resource, but belong to its containers or their other members.
+
+    The result has the resource of each constraint, by the constraint's id.
+    """
+    element = cib.find_configured(resource)
+    if element is None:
+        return {}
+    top, own_parts = [element, *element.iterancestors(*RESOURCE_TAGS)][-1], set(element.iter(*RESOURCE_TAGS))
+    return {
+        location.get("id", ""): name
+        for name in (part.get("id", "") for part in top.iter(*RESOURCE_TAGS) if part not in own_parts)
+        for location in cib.configuration.iterfind("constraints/rsc_location")
+        if _is_move_or_ban(location, name)
+    }
 
 
 def _is_move_or_ban(location: etree._Element, resource: str | None) -> bool:

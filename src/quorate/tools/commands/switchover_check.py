@@ -57,7 +57,7 @@ def confirm_standby(
     if state is None:
         return True
     event, change = NodesStandBy(nodes=tuple(names)), say("result.with-standby", nodes=tuple(names))
-    has_notes = call.out_is_tty or call.name != "crm_attribute"
+    has_notes = not call.has_own_preview and (call.out_is_tty or call.name != "crm_attribute")
     return _confirm(call, state, event, change, ask, is_forced=is_forced, has_notes=has_notes)
 
 

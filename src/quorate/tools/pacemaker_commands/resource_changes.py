@@ -12,7 +12,7 @@ from quorate.model.cib import Operation, apply
 from quorate.model.cib.status import is_failed_result
 from quorate.model.entries import matches_resource
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME, check_resource_option
-from quorate.model.options.lookup import misspelling_hint, truncation_warning
+from quorate.model.options.lookup import invalid_number_warning, misspelling_hint, truncation_warning
 from quorate.model.sentences import LocalizedText
 from quorate.model.values import parse_integer
 from quorate.model.words import in_words
@@ -55,6 +55,7 @@ def set_parameter(context: OperationContext) -> int:
         problem = check_resource_option(context.argument, value, context.resource_id)
         warnings: tuple[LocalizedText | None, ...] = (
             problem.problem if problem is not None else None,
+            invalid_number_warning(context.argument, value),
             misspelling_hint(context.argument, RESOURCE_OPTIONS_BY_NAME),
             truncation_warning(RESOURCE_OPTIONS_BY_NAME, context.argument, value),
         )
@@ -219,18 +220,23 @@ def clear_expired_moves_and_bans(call: Invocation, output: CommandOutput, node: 
 
 
 def clear_moves_and_bans(context: OperationContext) -> int:
+    """Unlike Pacemaker, also clear the members of a group or clone, because their constraints hold all of it."""
     cluster = context.load_cluster()
     resources.require_resource(cluster, context.resource_id, anonymous=True)
     if context.node is not None:
         constraints.require_node(cluster, context.node)
-    removed_ids = constraints.clear_move_constraints(
-        context.backend,
-        cluster,
-        context.resource_id,
-        node=context.node,
-        force="force" in context.parsed,
-        only_expired="expired" in context.parsed,
-    )
+    removed_ids = [
+        id
+        for resource in (context.resource_id, *constraints.member_ids(cluster.cib, context.resource_id))
+        for id in constraints.clear_move_constraints(
+            context.backend,
+            cluster,
+            resource,
+            node=context.node,
+            force="force" in context.parsed,
+            only_expired="expired" in context.parsed,
+        )
+    ]
     for id in removed_ids:
         if "quiet" not in context.parsed and not context.output.is_xml:
             context.output.print_line(f"Removing constraint: {id}")

@@ -17,39 +17,52 @@ from quorate.model.cib.resolved import META, ResolvedResource, Resolver
 from quorate.model.cib.stop_timeouts import format_stop_timeout_command, resources_that_must_stop
 from quorate.model.dates.time import format_interval, parse_interval_ms
 from quorate.model.options import FENCING_OPTIONS_BY_NAME
+from quorate.model.sentences import LocalizedText, Sentence, say, with_remedy
 from quorate.model.values import is_true
+from quorate.model.words import in_words
 
 from .agents import AgentRegistry, agent_spec_of
 from .language.kinds import ConfigObject, Element
-from .structure import did_you_mean
+from .language.lexer import spelling_hint
 
 
 class ConfigFinding(msgspec.Struct, frozen=True, kw_only=True):
     """An error, a warning or a note about the configuration."""
 
     is_error: bool
-    text: str
+    message: LocalizedText
     source_id: str = ""  # the id that identifies the offending input line, if any (see `checks.source_id_of`)
     is_note: bool = False  # extra advice, which crmsh would not print
     is_from_metadata: bool = False  # a note that cannot be derived from the configuration alone
     is_misspelt: bool = False  # a warning about an unknown name that is probably a typo
 
-
-def error_finding(text: str) -> ConfigFinding:
-    return ConfigFinding(is_error=True, text=text)
-
-
-def warning_finding(text: str) -> ConfigFinding:
-    return ConfigFinding(is_error=False, text=text)
+    @property
+    def text(self) -> str:
+        """The message in English."""
+        return in_words(self.message)
 
 
-def unknown_name_warning(text: str, hint: str) -> ConfigFinding:
+def error_finding(message: LocalizedText) -> ConfigFinding:
+    return ConfigFinding(is_error=True, message=message)
+
+
+def warning_finding(message: LocalizedText) -> ConfigFinding:
+    return ConfigFinding(is_error=False, message=message)
+
+
+def about(owner: str, problem: LocalizedText) -> Sentence:
+    return say("flaws.at", place=owner, problem=problem)
+
+
+def unknown_name_warning(problem: Sentence, hint: LocalizedText) -> ConfigFinding:
     """Return the warning about an unknown name.
 
     `hint` is the "did you mean" suffix that names a similar known name. If it is empty, the name may be user-defined
     and does not count as a typo.
     """
-    return ConfigFinding(is_error=False, text=f"{text}{hint}", is_misspelt=bool(hint))
+    return ConfigFinding(
+        is_error=False, message=say("checks.with-hint", problem=problem, hint=hint), is_misspelt=bool(hint)
+    )
 
 
 # the cluster passes these to fence agents
@@ -72,7 +85,9 @@ def check_against_agent(
     resource = resolver.resource(obj.element)
     if resource.template is None and (template_id := obj.element.get("template")) is not None:
         known_templates = [other.id for other in objects_by_id.values() if other.keyword == "rsc_template"]
-        yield error_finding(f"{obj.id}: there is no template {template_id}{did_you_mean(template_id, known_templates)}")
+        yield error_finding(
+            say("checks.no-template", owner=obj.id, name=template_id, hint=spelling_hint(template_id, known_templates))
+        )
         return
     agent = resource.agent_xml
     spec = agent_spec_of(agent)
@@ -81,10 +96,10 @@ def check_against_agent(
         return
     if metadata is None:
         if not registry.is_stonith_plugin(agent):
-            yield error_finding(f"{spec}: {registry.explain_missing_metadata(spec)}")
+            yield error_finding(about(spec, registry.explain_missing_metadata(spec)))
         else:
-            text = f"{obj.id}: {spec} is a Heartbeat-style plugin and is not run here: it will not fence any node"
-            yield ConfigFinding(is_error=False, text=f"{text}; use one of `crm ra list stonith`", is_note=True)
+            message = say("checks.old-plugin", owner=obj.id, agent=spec)
+            yield ConfigFinding(is_error=False, message=message, is_note=True)
         return
     yield from _check_parameters(obj, resource, metadata)
     yield from _check_operations(obj, resource, metadata)
@@ -111,15 +126,15 @@ def _check_parameters(
                 p.name for p in metadata.parameters if parameter.obsoletes == p.name or p.obsoletes == parameter.name
             }
             if not ({parameter.name} | aliases) & configured_names:
-                yield error_finding(f"{obj.id}: the required parameter {parameter.name!r} is missing")
+                yield error_finding(say("checks.parameter-missing", owner=obj.id, name=parameter.name))
     for name in parameters:
         if name not in allowed_names:
             hint = (
-                f"; did you mean '$id={parameters[name]}'?"
+                say("checks.did-you-mean", name=f"'$id={parameters[name]}'")
                 if name == "id"
-                else did_you_mean(name, sorted(allowed_names - _ALWAYS_ALLOWED_PARAMETERS))
+                else spelling_hint(name, sorted(allowed_names - _ALWAYS_ALLOWED_PARAMETERS))
             )
-            yield error_finding(f"{obj.id}: parameter {name!r} is not known{hint}")
+            yield error_finding(say("checks.parameter-unknown", owner=obj.id, name=name, hint=hint))
 
 
 def check_unique_parameters(
@@ -149,7 +164,7 @@ def check_unique_parameters(
                 )
                 yield ConfigFinding(
                     is_error=False,
-                    text=f"{changed_id}: {existing_id} has {pairs} too, and loses it when {changed_id} stops",
+                    message=say("checks.not-unique", owner=changed_id, other=existing_id, pairs=pairs),
                     source_id=changed_id,
                 )
 
@@ -186,8 +201,13 @@ def _check_operations(
         default_timeout = resource.operation_meta(name).get("timeout")
         if default_timeout is not None and (_milliseconds(default_timeout) or 0) < advised_action.timeout_ms:
             yield warning_finding(
-                f"{obj.id}: {name} inherits a timeout of only {default_timeout}; "
-                f"{_format_advice(resource, name, advised_action.timeout_ms)}"
+                say(
+                    "checks.short-inherited-timeout",
+                    owner=obj.id,
+                    operation=name,
+                    timeout=default_timeout,
+                    advice=_format_advice(resource, name, advised_action.timeout_ms),
+                )
             )
 
 
@@ -207,16 +227,20 @@ def check_default_stop_timeouts(
         metadata = registry.metadata(resource.agent) if is_affected else None
         stop = metadata.action("stop") if metadata is not None else None
         if stop is not None and stop.timeout_ms and (timeout_ms := resource.timeout_ms("stop")) < stop.timeout_ms:
-            text = (
-                f"{resource.id}: stop has the default timeout of only {format_interval(timeout_ms)}, and a slower stop "
-                f"can get the node fenced; {_format_advice(resource, 'stop', stop.timeout_ms)}"
+            message = say(
+                "checks.short-stop",
+                owner=resource.id,
+                timeout=format_interval(timeout_ms),
+                advice=_format_advice(resource, "stop", stop.timeout_ms),
             )
-            yield ConfigFinding(is_error=False, text=text, source_id=resource.id, is_note=True, is_from_metadata=True)
+            yield ConfigFinding(
+                is_error=False, message=message, source_id=resource.id, is_note=True, is_from_metadata=True
+            )
 
 
-def _format_advice(resource: ResolvedResource, operation: str, advised_ms: int) -> str:
+def _format_advice(resource: ResolvedResource, operation: str, advised_ms: int) -> Sentence:
     command = f" (`{format_stop_timeout_command(resource, advised_ms)}`)" if operation == "stop" else ""
-    return f"the agent recommends {format_interval(advised_ms)}{command}"
+    return say("checks.recommends", time=format_interval(advised_ms), command=command)
 
 
 def _own_timeout(resource: ResolvedResource, name: str, interval_ms: int) -> str | None:
@@ -235,42 +259,44 @@ def _check_operation(
         value = op.get(attribute)
         if value and _milliseconds(value) is None:
             yield warning_finding(
-                f"{resource.id}: {attribute}={value} of {name} is not a valid time, so the cluster ignores it; write it like 10s"
+                say("checks.bad-time", owner=resource.id, attribute=attribute, value=value, operation=name)
             )
     advised_action = metadata.action(name, op.get("role"))
     if advised_action is None and name not in _OPERATION_NAMES and not metadata.has_action(name):
-        hint = did_you_mean(name, sorted({*_OPERATION_NAMES, *(action.name for action in metadata.actions)}))
+        hint = spelling_hint(name, sorted({*_OPERATION_NAMES, *(action.name for action in metadata.actions)}))
         if name in _OPTIONAL_ACTIONS:
-            yield warning_finding(f"{resource.id}: the agent does not declare the operation '{name}'")
+            yield warning_finding(say("checks.operation-undeclared", owner=resource.id, name=name))
         else:
-            yield error_finding(f"{resource.id}: the agent has no operation {name!r}{hint}")
+            yield error_finding(say("checks.operation-unknown", owner=resource.id, name=name, hint=hint))
         return
     for pair in op.iterfind("instance_attributes/nvpair"):
-        if hint := did_you_mean(pair.get("name") or "", _OPERATION_OPTIONS):
+        if hint := spelling_hint(pair.get("name") or "", _OPERATION_OPTIONS):
             yield unknown_name_warning(
-                f"{resource.id}: {pair.get('name')} of {name} is given to the agent and is not an option of the operation",
+                say("checks.no-operation-option", owner=resource.id, name=pair.get("name", ""), operation=name),
                 hint,
             )
     if name == "monitor":
         interval_ms = _milliseconds(interval)
-        advice = (
-            f"; the agent recommends {format_interval(advised_action.interval_ms)}"
-            if advised_action is not None and advised_action.interval_ms
-            else ""
-        )
         if interval_ms == 0:
+            advised_ms = advised_action.interval_ms if advised_action is not None else None
+            problem = say("checks.monitor-once", owner=resource.id)
             yield warning_finding(
-                f"{resource.id}: a monitor with interval 0 does not recur, so failures go unnoticed{advice}"
+                with_remedy(problem, _format_advice(resource, name, advised_ms) if advised_ms else "")
             )
         key = (name, str(interval_ms), "")
         if key in seen_monitors:
-            yield warning_finding(f"{resource.id}: two monitors have the interval {interval}; give each its own")
+            yield warning_finding(say("checks.monitor-twice", owner=resource.id, interval=interval))
         seen_monitors.add(key)
     if timeout is not None and advised_action is not None and advised_action.timeout_ms is not None:
         if (_milliseconds(timeout) or 0) < advised_action.timeout_ms:
             yield warning_finding(
-                f"{resource.id}: {name} has a timeout of only {timeout}; "
-                f"{_format_advice(resource, name, advised_action.timeout_ms)}"
+                say(
+                    "checks.short-timeout",
+                    owner=resource.id,
+                    operation=name,
+                    timeout=timeout,
+                    advice=_format_advice(resource, name, advised_action.timeout_ms),
+                )
             )
 
 
@@ -283,7 +309,7 @@ def _milliseconds(text: str) -> int | None:
 # Checks for capabilities that the configuration needs and the agent lacks: promotion and live migration.
 
 
-def missing_capability_messages(obj: ConfigObject, resolver: Resolver, registry: AgentRegistry) -> Iterator[str]:
+def missing_capability_messages(obj: ConfigObject, resolver: Resolver, registry: AgentRegistry) -> Iterator[Sentence]:
     """Yield a message for each action that the configuration needs from an agent in `obj` and that the agent lacks."""
     promotable = resolver.resource(obj.element).is_promotable
     for primitive in map(resolver.resource, obj.element.iter("primitive")):
@@ -292,11 +318,8 @@ def missing_capability_messages(obj: ConfigObject, resolver: Resolver, registry:
         if metadata is None or not spec.startswith("ocf:"):
             continue
         if promotable and not metadata.has_action("promote"):
-            yield (
-                f"{obj.id}: {spec} has no action promote, so {primitive.id} will be stopped everywhere; make it a clone "
-                "without promotable=true"
-            )
+            yield say("checks.no-promotion", owner=obj.id, agent=spec, name=primitive.id)
         if is_true(primitive.own_values(META).get("allow-migrate")) and not (
             metadata.has_action("migrate_to") and metadata.has_action("migrate_from")
         ):
-            yield f"{primitive.id}: allow-migrate has no effect, {spec} cannot be moved while it runs: it is stopped and started"
+            yield say("checks.no-migration", owner=primitive.id, agent=spec)

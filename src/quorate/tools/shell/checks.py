@@ -23,25 +23,32 @@ from quorate.model.cib.resolved import Resolver, resolve_resource
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.options import (
     CLUSTER_OPTIONS_BY_NAME,
+    OPERATION_OPTIONS_BY_NAME,
     RESOURCE_OPTIONS_BY_NAME,
     check_cluster_options,
     check_resource_option,
     no_effect_reason,
 )
 from quorate.model.options.cluster import SILENTLY_IGNORED_OPTIONS
-from quorate.model.options.lookup import overruled_option_warnings, truncation_warnings
+from quorate.model.options.lookup import (
+    invalid_number_warning,
+    invalid_value_warning,
+    overruled_option_warnings,
+    truncation_warnings,
+)
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.reports import Diagnostic, Severity
 from quorate.model.rules import rule_problems
-from quorate.model.sentences import say
+from quorate.model.sentences import Sentence, say
 from quorate.model.storage.dlm import DAEMON_AGENT as DLM_AGENT
 from quorate.model.values import INFINITY
-from quorate.model.words import in_words
+from quorate.model.words import error_message, in_words
 
 from ..commands.retired import find_obsolete_settings, is_promotable
 from .address_parameters import parameter_problems
 from .agent_checks import (
     ConfigFinding,
+    about,
     check_against_agent,
     check_default_stop_timeouts,
     check_unique_parameters,
@@ -54,11 +61,12 @@ from .agents import AgentRegistry
 from .fencing_advice import format_missing_device
 from .language.constraints import ROLES
 from .language.kinds import CLONE_TAGS, ConfigObject, Element, id_of, kind_of, objects
+from .language.lexer import spelling_hint
 from .language.others import PROPERTY_SET_ID
 from .language.render import HIDDEN_VALUE
 from .language.resources import OP_ATTRIBUTES
 from .obscured import masked_pairs
-from .structure import MERGED_KEYWORDS, constraints, did_you_mean
+from .structure import MERGED_KEYWORDS, constraints
 
 if TYPE_CHECKING:
     from quorate.core.scheduler import Cluster
@@ -94,8 +102,7 @@ def check_configuration(
         findings += _check_with_scheduler(cib, changed_objects, registry, now)
         findings += _check_split_brain_protection(cib, now)
         findings += (
-            ConfigFinding(is_error=False, text=in_words(message), is_note=True)
-            for message in fencing_findings(cib, now)
+            ConfigFinding(is_error=False, message=message, is_note=True) for message in fencing_findings(cib, now)
         )
         findings += _check_dangerous_settings(cib, now)
         findings += _check_unmonitored(cib, changed_objects)
@@ -112,17 +119,16 @@ def check_configuration(
     for obj in changed_objects:
         findings += _with_source_id(_check_object(obj, objects_by_id, nodes, registry, resolver), obj.id)
         findings += (
-            ConfigFinding(is_error=False, text=f"{obj.id}: {in_words(message)}", source_id=obj.id)
+            ConfigFinding(is_error=False, message=about(obj.id, message), source_id=obj.id)
             for message in truncation_warnings(obj.element)
         )
         findings += (
-            ConfigFinding(is_error=False, text=f"{obj.id}: {in_words(message)}", source_id=obj.id)
+            ConfigFinding(is_error=False, message=about(obj.id, message), source_id=obj.id)
             for _, message in ambiguous_dates(obj.element)
         )
         problems = rule_problems(obj.element, now)
         findings += (
-            ConfigFinding(is_error=True, text=f"{obj.id}: {in_words(message)}", source_id=obj.id)
-            for message in problems
+            ConfigFinding(is_error=True, message=about(obj.id, message), source_id=obj.id) for message in problems
         )
     return list(dict.fromkeys(findings))
 
@@ -157,8 +163,8 @@ def _schema_finding(cib: Cib, report: Diagnostic) -> ConfigFinding:
         cib.find_id(report.location.id) if report.location is not None and report.location.id is not None else None
     )
     if element is None:
-        return error_finding(str(report))
-    return ConfigFinding(is_error=True, text=str(report), source_id=source_id_of(element))
+        return error_finding(report.localized_message)
+    return ConfigFinding(is_error=True, message=report.localized_message, source_id=source_id_of(element))
 
 
 def _check_with_scheduler(
@@ -174,8 +180,8 @@ def _check_with_scheduler(
         if message.code == "no-fencing-device":
             yield error_finding(format_missing_device(cib, cluster, {obj.id for obj in changed_objects}, registry, now))
         elif message.level == "error" and message.code != "option-value":  # option values are checked separately
-            prefix = f"{message.object_id}: " if message.object_id and message.object_id not in message.text else ""
-            yield error_finding(f"{prefix}{message.text}")
+            owner, problem = message.object_id, message.localized_message
+            yield error_finding(about(owner, problem) if owner and owner not in message.text else problem)
 
 
 def _check_banned_everywhere(cluster: Cluster, changed_ids: Collection[str]) -> Iterator[ConfigFinding]:
@@ -207,7 +213,7 @@ def _check_banned_everywhere(cluster: Cluster, changed_ids: Collection[str]) -> 
         if changed_ban is not None and len(set().union(*bans.values())) == len(cluster.nodes):
             yield ConfigFinding(
                 is_error=False,
-                text=f"{rsc.id} may run on no node: {', '.join(bans)} forbid them all",
+                message=say("checks.banned-everywhere", name=rsc.id, bans=tuple(bans)),
                 source_id=changed_ban,
             )
 
@@ -224,7 +230,7 @@ def _check_retired_syntax(cib: Cib) -> Iterator[ConfigFinding]:
     for usage in find_obsolete_settings(cib.root):
         yield ConfigFinding(
             is_error=usage.is_error,
-            text=usage.text,
+            message=usage.text,
             source_id=source_id_of(usage.element),
             is_note=not usage.is_error,
         )
@@ -235,7 +241,7 @@ def _check_option_values(cib: Cib) -> Iterator[ConfigFinding]:
         if report.severity is Severity.ERROR:
             yield ConfigFinding(
                 is_error=True,
-                text=report.message,
+                message=report.problem,
                 source_id=(report.location.id or "") if report.location is not None else "",
             )
 
@@ -244,7 +250,7 @@ def _check_overruled_options(cib: Cib) -> Iterator[ConfigFinding]:
     for report in overruled_option_warnings(cib.root):
         yield ConfigFinding(
             is_error=False,
-            text=report.message,
+            message=report.problem,
             source_id=(report.location.id or "") if report.location is not None else "",
         )
 
@@ -262,14 +268,14 @@ def _check_split_brain_protection(cib: Cib, now: int) -> Iterator[ConfigFinding]
             "no failover, and starts may be refused, until fencing or an arbiter is configured, or "
             f"{TWO_NODE_DEFENCE_OPTION}={ACCEPTED} is set"
         )
-        yield ConfigFinding(is_error=False, text=text, is_note=True)
+        yield ConfigFinding(is_error=False, message=text, is_note=True)
 
 
 def _check_dangerous_settings(cib: Cib, now: int) -> Iterator[ConfigFinding]:
     from quorate.diagnosis.doctor import format_dangerous_settings
 
     for text in format_dangerous_settings(cib, now):
-        yield ConfigFinding(is_error=False, text=text, is_note=True)
+        yield ConfigFinding(is_error=False, message=text, is_note=True)
 
 
 def _check_unmonitored(cib: Cib, changed_objects: Iterable[ConfigObject]) -> Iterator[ConfigFinding]:
@@ -282,7 +288,7 @@ def _check_unmonitored(cib: Cib, changed_objects: Iterable[ConfigObject]) -> Ite
     names = tuple(unmonitored_ids(cib, primitives))
     if names:
         text = f"{in_words(say('doctor.no-monitor', names=names))} (`crm configure monitor {names[0]} 20s:30s`)"
-        yield ConfigFinding(is_error=False, text=text, is_note=True)
+        yield ConfigFinding(is_error=False, message=text, is_note=True)
 
 
 def _check_database_storage(cib: Cib, changed_objects: Iterable[ConfigObject]) -> Iterator[ConfigFinding]:
@@ -299,7 +305,7 @@ def _check_database_storage(cib: Cib, changed_objects: Iterable[ConfigObject]) -
 
     for name in databases_with_local_data(cib, primitives):
         text = f"{in_words(say('advice.data-stays', service=name))}. {in_words(say('advice.take-data-along'))}"
-        yield ConfigFinding(is_error=False, text=text, is_note=True)
+        yield ConfigFinding(is_error=False, message=text, is_note=True)
 
 
 def _check_constraint(
@@ -314,19 +320,19 @@ def _check_constraint(
             continue  # the schema check has already reported this
         parent = obj.element.getparent()
         if obj.element.tag == "primitive" and parent is not None and parent.tag in CLONE_TAGS:
-            yield error_finding(
-                f"{constraint_id}: {name} is inside {parent.get('id')}; name {parent.get('id')} in the constraint"
-            )
+            yield error_finding(say("checks.inside-clone", owner=constraint_id, name=name, parent=parent.get("id", "")))
     pattern = constraint.get("rsc-pattern")
     if pattern is not None:
         try:
             compile_pattern(pattern.removeprefix("!"))
         except PatternError as pattern_error:
-            yield error_finding(f"{constraint_id}: {pattern!r} is not a regular expression ({pattern_error})")
+            yield error_finding(
+                say("checks.bad-pattern", owner=constraint_id, pattern=pattern, why=error_message(pattern_error))
+            )
     for rule in constraint.iter("rule"):
         role = rule.get("role")
         if role is not None and role.capitalize() not in ROLES:
-            yield error_finding(f"{constraint_id}: {role!r} is not a role; use one of {', '.join(ROLES)}")
+            yield error_finding(say("checks.bad-role", owner=constraint_id, value=repr(role), roles=tuple(ROLES)))
 
 
 def _check_changed_constraint(
@@ -335,20 +341,18 @@ def _check_changed_constraint(
     element = obj.element
     node = element.get("node")
     if node is not None and node not in nodes:
-        yield ConfigFinding(is_error=False, text=_format_unknown_node(obj, node), is_misspelt=True)
+        yield ConfigFinding(is_error=False, message=_format_unknown_node(obj, node), is_misspelt=True)
     names = [element.get(a) for a in ("rsc", "with-rsc")]
     names += [ref.get("id") for ref in element.iter("resource_ref")]
     if element.tag == "rsc_colocation":
         for name in dict.fromkeys(reference for reference in names if reference):
             parent = objects_by_id[name].element.getparent() if name in objects_by_id else None
             if parent is not None and parent.tag == "group":
-                yield warning_finding(
-                    f"{obj.id}: {name} cannot move without the rest of its group; name {parent.get('id')} in the constraint"
-                )
+                yield warning_finding(say("checks.inside-group", owner=obj.id, name=name, parent=parent.get("id", "")))
 
 
-def _format_unknown_node(obj: ConfigObject, node: str) -> str:
-    return f"{obj.id}: the cluster has no node {node}; check the name with `crm node show`"
+def _format_unknown_node(obj: ConfigObject, node: str) -> Sentence:
+    return say("checks.no-node", owner=obj.id, node=node)
 
 
 def _check_topology(
@@ -361,9 +365,9 @@ def _check_topology(
         for device in (level.get("devices") or "").split(","):
             device_object = objects_by_id.get(device)
             if device_object is None:
-                yield warning_finding(f"{obj.id}: resource {device} does not exist")
+                yield warning_finding(say("checks.no-resource", owner=obj.id, name=device))
             elif not resolve_resource(device_object.element).is_fence_device:
-                yield warning_finding(f"{obj.id}: {device} is not a fence device")
+                yield warning_finding(say("checks.no-fence-device", owner=obj.id, name=device))
 
 
 def _check_object(
@@ -376,17 +380,15 @@ def _check_object(
     if obj.keyword in ("primitive", "rsc_template", "alert"):
         # the nvpairs whose value is the mask that `show` prints for a secret
         for pair in masked_pairs(obj.element):
-            yield warning_finding(
-                f"{obj.id}: {pair.get('name')} is {HIDDEN_VALUE}, which is how `show` masks a secret; give the real value"
-            )
+            yield warning_finding(say("checks.masked", owner=obj.id, name=pair.get("name", ""), mask=HIDDEN_VALUE))
     if obj.keyword in ("primitive", "rsc_template"):
         yield from check_against_agent(obj, objects_by_id, registry, resolver)
         for id, message in unsupported.dlm_users(obj.element):
             if not any(other.element.get("type") == DLM_AGENT for other in objects_by_id.values()):
-                yield warning_finding(f"{id}: {in_words(message)}")
+                yield warning_finding(about(id, message))
         if is_clustermon_with_agent(obj.element):
             # ClusterMon is configured to call an external program on cluster events, which is not supported
-            yield warning_finding(f"{obj.id}: {in_words(say('migration.calls-program'))}")
+            yield warning_finding(about(obj.id, say("migration.calls-program")))
     if obj.keyword == "primitive":
         yield from map(error_finding, parameter_problems(obj.element))
     if obj.keyword == "bundle":
@@ -394,8 +396,9 @@ def _check_object(
     if obj.keyword in ("primitive", "rsc_template", "group", "clone", "ms", "bundle"):
         yield from _check_meta_attributes(obj)
         yield from _check_misplaced_meta(obj)
-        for text in missing_capability_messages(obj, resolver, registry):
-            yield ConfigFinding(is_error=False, text=text, is_note=True)
+        yield from _check_fence_members(obj, resolver)
+        for message in missing_capability_messages(obj, resolver, registry):
+            yield ConfigFinding(is_error=False, message=message, is_note=True)
     elif obj.kind.section == "constraints":
         yield from _check_changed_constraint(obj, objects_by_id, nodes)
     elif obj.keyword == "fencing_topology":
@@ -411,6 +414,7 @@ def _check_object(
     elif obj.keyword in ("rsc_defaults", "op_defaults"):
         known_names = _KNOWN_META_ATTRIBUTES if obj.keyword == "rsc_defaults" else {*OP_ATTRIBUTES, "name"}
         yield from _check_option_names(obj, set(known_names))
+        yield from _check_default_values(obj)
         role = obj.element.find("nvpair[@name='target-role']")
         if obj.keyword == "rsc_defaults" and role is not None and (role.get("value") or "").capitalize() not in ROLES:
             yield from _with_source_id(_check_target_role(obj, role.get("value") or ""), role.get("id") or "")
@@ -441,9 +445,9 @@ def _check_option_names(obj: ConfigObject, known_names: set[str]) -> Iterator[Co
             )
             continue
         if explanation is None:
-            yield unknown_name_warning(f"{obj.id}: unknown attribute '{name}'", did_you_mean(name, sorted(known_names)))
+            yield _unknown_attribute_warning(obj, name, known_names)
         elif name not in SILENTLY_IGNORED_OPTIONS:
-            yield warning_finding(f"{obj.id}: {name} has no effect here: {explanation}")
+            yield warning_finding(say("checks.no-effect", owner=obj.id, name=name, why=explanation))
 
 
 def _check_control_port(bundle: Element) -> Iterator[ConfigFinding]:
@@ -471,13 +475,34 @@ def _check_meta_attributes(obj: ConfigObject) -> Iterator[ConfigFinding]:
             if name is None:
                 continue
             if name not in _KNOWN_META_ATTRIBUTES:
-                yield unknown_name_warning(
-                    f"{obj.id}: unknown attribute '{name}'", did_you_mean(name, sorted(_KNOWN_META_ATTRIBUTES))
-                )
+                yield _unknown_attribute_warning(obj, name, _KNOWN_META_ATTRIBUTES)
             elif name == "target-role" and value is not None:
                 yield from _check_target_role(obj, value)
             elif (report := check_resource_option(name, value or "", obj.id)) is not None:
-                yield warning_finding(report.message)
+                yield warning_finding(report.problem)
+            elif (problem := invalid_number_warning(name, value or "")) is not None:
+                yield warning_finding(about(obj.id, problem))
+
+
+def _unknown_attribute_warning(obj: ConfigObject, name: str, known_names: Collection[str]) -> ConfigFinding:
+    problem = say("checks.unknown-attribute", owner=obj.id, name=name)
+    return unknown_name_warning(problem, spelling_hint(name, sorted(known_names)))
+
+
+def _check_default_values(obj: ConfigObject) -> Iterator[ConfigFinding]:
+    options = RESOURCE_OPTIONS_BY_NAME if obj.keyword == "rsc_defaults" else OPERATION_OPTIONS_BY_NAME
+    for pair in obj.element.iterfind("nvpair[@value]"):
+        name = pair.get("name", "")
+        if name != "target-role" and (problem := invalid_value_warning(options, name, pair.get("value", ""))):
+            yield ConfigFinding(is_error=False, message=about(obj.id, problem), source_id=pair.get("id", ""))
+
+
+def _check_fence_members(obj: ConfigObject, resolver: Resolver) -> Iterator[ConfigFinding]:
+    """Warn about a fence device in a group of services. A group of nothing but devices harms no service."""
+    members = [resolver.resource(member) for member in obj.element.iterchildren("primitive")]
+    if obj.keyword == "group" and not all(member.is_fence_device for member in members):
+        for device in (member.id for member in members if member.is_fence_device):
+            yield warning_finding(say("checks.device-in-group", owner=obj.id, name=device))
 
 
 def _check_misplaced_meta(obj: ConfigObject) -> Iterator[ConfigFinding]:
@@ -487,16 +512,14 @@ def _check_misplaced_meta(obj: ConfigObject) -> Iterator[ConfigFinding]:
             name = pair.get("name") or ""
             if name in _KNOWN_META_ATTRIBUTES:
                 yield warning_finding(
-                    f"{obj.id}: {name} has no effect among the parameters; write: meta {name}={pair.get('value')}"
+                    say("checks.misplaced-meta", owner=obj.id, name=name, value=pair.get("value", ""))
                 )
 
 
 def _check_target_role(obj: ConfigObject, value: str) -> Iterator[ConfigFinding]:
     if value.capitalize() not in ROLES:
-        yield error_finding(f"{obj.id}: target-role={value} is not a role; use one of {', '.join(ROLES)}")
+        yield error_finding(say("checks.bad-role", owner=obj.id, value=f"target-role={value}", roles=tuple(ROLES)))
     elif value.capitalize() in ("Promoted", "Unpromoted", "Master", "Slave") and obj.kind.section == "resources":
         enclosing_elements = (obj.element, *obj.element.iterancestors(*CLONE_TAGS, "bundle"))
         if not any(is_promotable(holder) for holder in enclosing_elements):
-            yield error_finding(
-                f"{obj.id}: target-role={value} makes sense for a promotable clone only; use Started or Stopped"
-            )
+            yield error_finding(say("checks.role-needs-promotable", owner=obj.id, value=value))

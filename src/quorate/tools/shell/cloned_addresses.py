@@ -67,14 +67,14 @@ def check_addresses(original: Cib, staged: Cib, environ: Mapping[str, str], now:
             text, is_error = f"{problem}; the commit changes the agent to {SHARED_AGENT}", False
         else:
             text = f"{problem}; use {SHARED_AGENT}: crm configure edit {address.primitive_id}"
-        yield ConfigFinding(is_error=is_error, text=text, source_id=address.clone_id, is_note=not is_error)
+        yield ConfigFinding(is_error=is_error, message=text, source_id=address.clone_id, is_note=not is_error)
     for primitive in _shared_primitives(original):
         name, clone_id = primitive.get("id", ""), next(primitive.iterancestors("clone")).get("id")
         successor = staged.find_configured(name)
         # The ordinary agent's probe would find the address while the instances still stop, and take it for its own.
         if successor is not None and not is_in_unique_clone(successor) and _has_running_instance(original, name, now):
             text = f"{name} is still shared by several nodes; stop that first: crm -w resource stop {clone_id}"
-            yield ConfigFinding(is_error=True, text=text, source_id=name)
+            yield ConfigFinding(is_error=True, message=text, source_id=name)
 
 
 def _obstacle(address: ClonedAddress, environ: Mapping[str, str]) -> str:

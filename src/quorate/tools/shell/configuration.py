@@ -354,7 +354,10 @@ class StagedCib:
         texts = {finding.text for finding in findings}
         objections = [
             ConfigFinding(
-                is_error=objection.is_refusal, text=text, source_id=objection.resource, is_note=not objection.is_refusal
+                is_error=objection.is_refusal,
+                message=text,
+                source_id=objection.resource,
+                is_note=not objection.is_refusal,
             )
             for objection in check_change(self._session.call, self.original, self.cib, is_forced=is_forced)
             if (text := in_words(objection.message)) not in texts

@@ -15,7 +15,7 @@ from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import resource_location, set_pair
 from quorate.model.cib.overlap import HARMLESS, OVERLAP_META
 from quorate.model.cib.resolved import resolve_resource
-from quorate.model.words.english import format_short_list
+from quorate.model.sentences import LocalizedText, Sentence, say
 
 from ..commands.shared_addresses import agent_of, has_plain_parameters, set_agent
 from .agents import AgentRegistry
@@ -31,15 +31,15 @@ if TYPE_CHECKING:
 
 _COMMANDS_MAX = 6
 _WAYS_FOR_DATA = (
-    "A service with data needs proof that a lost node is off. Configure one of these first:",
-    "    a fence device (`crm ra list stonith`, docs/setup/fencing.md)",
-    "    a watchdog and, for two nodes, a lock service (docs/recipes/no-fence-device.md)",
+    say("checks.data-needs-proof"),
+    say("checks.way-device"),
+    say("checks.way-watchdog"),
 )
 
 
 def format_missing_device(
     cib: Cib, cluster: Cluster, changed_ids: Collection[str], registry: AgentRegistry, now: int
-) -> str:
+) -> Sentence:
     """Return the refusal, in several lines. `changed_ids` are the objects that the refused commit defines."""
     from quorate.core.scheduler import unpack
 
@@ -50,20 +50,17 @@ def format_missing_device(
         apply(trial, set_pair(trial, resource_location(trial, name, "meta_attributes"), OVERLAP_META, HARMLESS))
     still_waiting_ids = _waiting_ids(unpack(trial.copy().root, now))
     eligible_ids = [name for name in configured_ids if name not in still_waiting_ids]
-    names = format_short_list(waiting_ids) if waiting_ids else "resources"
-    lines = [f"{names} would not be started: fencing is on and there is no fence device"]
+    names = tuple(waiting_ids) or (say("checks.resources"),)
+    lines: list[LocalizedText] = [say("checks.needs-device", names=names)]
     if eligible_ids:
-        lines.append(
-            "A service without data, such as a virtual IP or nginx, needs none if two copies of it do no harm "
-            "(docs/recipes/keepalived.md):"
-        )
+        lines.append(say("checks.harmless-needs-none"))
         lines += (
             f"    {_format_command(trial, name, registry, is_staged=name in changed_ids)}"
             for name in eligible_ids[:_COMMANDS_MAX]
         )
         if len(eligible_ids) > _COMMANDS_MAX:
-            lines.append(f"    and the same for {format_short_list(eligible_ids[_COMMANDS_MAX:])}")
-    return "\n".join([*lines, *_WAYS_FOR_DATA])
+            lines.append(say("checks.same-for", names=tuple(eligible_ids[_COMMANDS_MAX:])))
+    return say("checks.lines", lines=(*lines, *_WAYS_FOR_DATA))
 
 
 def _waiting_ids(cluster: Cluster) -> list[str]:

@@ -20,6 +20,7 @@ from lxml import etree
 from quorate.model.addresses.reports import ADDRESS_AGENT
 from quorate.model.cib.imported import NOTIFIER_AGENT, NOTIFY_AGENT
 from quorate.model.cib.resolved import resolve_resource
+from quorate.model.sentences import say
 
 from .inheritance import (
     REFERENCE_ATTRIBUTES,
@@ -93,9 +94,7 @@ def check_id(kind: ObjectKind, name: str) -> None:
         return
     first_char = name[:1]
     if not (first_char.isalpha() or first_char == "_") or not all(c.isalnum() or c in "_.-" for c in name):
-        raise LanguageError(
-            f"{name!r} cannot be an id", remedy="begin with a letter or _, continue with letters, digits, . _ -"
-        )
+        raise LanguageError(say("checks.bad-id", name=name), remedy=say("checks.id-characters"))
 
 
 def detach(element: Element) -> Element:
@@ -116,18 +115,36 @@ def require_valid_member(
     allowed_tags = ("primitive",) if container.tag in ("group", "bundle") else ("primitive", "group")
     if member is None:
         raise LanguageError(
-            f"{container_id}: there is no resource {name}{format_suggestion(configuration, name, RESOURCE_TAGS)}"
+            say(
+                "checks.no-member",
+                owner=container_id,
+                name=name,
+                hint=format_suggestion(configuration, name, RESOURCE_TAGS),
+            )
         )
     if member.element.tag not in allowed_tags:
         raise LanguageError(
-            f"{container_id}: {name} is a {member.keyword}; a {container.tag} takes {' or '.join(allowed_tags)}"
+            say(
+                "checks.wrong-member",
+                owner=container_id,
+                name=name,
+                kind=member.keyword,
+                container=str(container.tag),
+                kinds=allowed_tags,
+            )
         )
     parent = member.element.getparent()
     current_container = object_of(parent) if parent is not None and parent.tag in CONTAINER_TAGS else None
     if current_container is not None and current_container.id != container_id:
         raise LanguageError(
-            f"{container_id}: {name} is in the {current_container.keyword} {current_container.id} already",
-            remedy=f"remove it there first, or name {current_container.id} here",
+            say(
+                "checks.member-taken",
+                owner=container_id,
+                name=name,
+                kind=current_container.keyword,
+                other=current_container.id,
+            ),
+            remedy=say("checks.remove-member", other=current_container.id),
         )
     return member
 
@@ -434,7 +451,7 @@ def require_group(configuration: Element, name: str) -> Element:
     if obj is None:
         raise LanguageError(f"there is no group {name}{format_suggestion(configuration, name, ('group',))}")
     if obj.element.tag != "group":
-        raise LanguageError(f"{name} is a {obj.keyword}, not a group")
+        raise LanguageError(say("checks.no-group", name=name, kind=obj.keyword))
     return obj.element
 
 

@@ -31,4 +31,4 @@ def check_token(original: Cib, staged: Cib, environ: Mapping[str, str]) -> Itera
         text = f"{advice}: `{format_longer_token_command(settings)}`"
         if is_error:
             text += ". If two copies of the new service can do no harm, give it `meta overlap=harmless` instead"
-        yield ConfigFinding(is_error=is_error, text=text, is_note=not is_error)
+        yield ConfigFinding(is_error=is_error, message=text, is_note=not is_error)

@@ -26,6 +26,7 @@ PARTS = {
     "agents": ("model/agents",),
     "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/liveness_checks.py"),
     "changes": ("model/settings",),
+    "checks": ("tools/shell",),
     "commit": (
         "diagnosis/doctor/wrong_addresses.py",
         "tools/commands/change_check.py",

@@ -160,7 +160,8 @@ SENTENCES: Mapping[str, str] = {
         "A restore returns the whole configuration to its state after that change. You see a preview first."
     ),
     "restores": (
-        "This restores configuration #{number}, and undoes all later changes. The nodes and the cluster's settings stay"
+        "This restores configuration #{number}, and undoes all later changes, also of cluster properties. The list of "
+        "nodes, their links and the other settings in quorate.toml stay"
     ),
     "restores-secret": (
         "{name}: the secret in {field} has changed since, and is set back too. If the present one must stay, add an"
@@ -187,4 +188,18 @@ SENTENCES: Mapping[str, str] = {
     "severity-unsafe": "Unsafe",
     "severity-warning": "Warning",
     "severity-advice": "Advice",
+    "control-character": "{name}: a field contains a control character. Type its text again",
+    "other-value": "Another change has set this to {value}. Sending the form replaces that.",
+    "other-cleared": "Another change has cleared this. Sending the form sets it again.",
+    "other-members": "Another change has set the members to {names:row}. Your changes are merged into that list.",
+    "other-removed": "Another change has removed this row. Sending the form adds it again.",
+    "other-secret": "Another change may have set this secret too. Sending the form replaces it.",
+    "draft-gone": (
+        "The change to which this edit was to be added is no longer staged, so nothing was staged. The form now "
+        "shows the present values with your changes. Check it, and send it again."
+    ),
+    "applied": "This change has been applied",
+    "session-ended": "Your session has ended.",
+    "logged-in": "Logged in as {user}, with the scope {scope}",
+    "through-alert": "Opened through the link in an alert, for this incident only",
 }

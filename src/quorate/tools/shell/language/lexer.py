@@ -17,8 +17,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 
+from quorate.model.sentences import LocalizedText, Sentence, say, with_remedy
 from quorate.model.text.escaping import invisible_character_names, replace_invisible
 from quorate.model.text.patterns import lazy_pattern
+from quorate.model.words import in_words
 
 LINE_CHARS_MAX = 1 << 20
 LINE_WORDS_MAX = 50_000  # Each word may become an XML element, so this bounds the time that a line takes.
@@ -46,12 +48,18 @@ _ESCAPE_IN_DOUBLE_QUOTES = lazy_pattern(r"""\\(["\\])""")
 class LanguageError(Exception):
     """An error in a line of the configuration language. `near` is the offending token, and `remedy` may be empty."""
 
-    def __init__(self, message: str, *, near: str | None = None, remedy: str = "") -> None:
-        text = message if near is None else f"{message} (at {near!r})"
-        super().__init__(f"{text}; {remedy}" if remedy else text)
-        self.message = message
+    def __init__(self, message: LocalizedText, *, near: str | None = None, remedy: LocalizedText = "") -> None:
+        problem = message if near is None else f"{in_words(message)} (at {near!r})"
+        self.message = in_words(message)
         self.near = near
-        self.remedy = remedy
+        self.remedy = in_words(remedy)
+        self.localized_message = (
+            with_remedy(problem, remedy) if isinstance(problem, Sentence) else self._format(problem)
+        )
+        super().__init__(in_words(self.localized_message))
+
+    def _format(self, problem: str) -> str:
+        return f"{problem}; {self.remedy}" if self.remedy else problem
 
 
 class LogicalLine(msgspec.Struct, frozen=True, kw_only=True):
@@ -297,6 +305,10 @@ class TokenCursor:
 
 
 def did_you_mean(name: str, known_names: Iterable[str]) -> str:
+    return in_words(spelling_hint(name, known_names))
+
+
+def spelling_hint(name: str, known_names: Iterable[str]) -> LocalizedText:
     """Return a "did you mean" message suffix with the closest known name, or "".
 
     `name` itself is never suggested: if it is known, the problem is not its spelling.
@@ -304,4 +316,4 @@ def did_you_mean(name: str, known_names: Iterable[str]) -> str:
     matches = difflib.get_close_matches(
         name, [candidate for candidate in known_names if candidate != name], n=1, cutoff=0.6
     )
-    return f"; did you mean {matches[0]}?" if matches else ""
+    return say("checks.did-you-mean", name=matches[0]) if matches else ""

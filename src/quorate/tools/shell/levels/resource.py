@@ -167,7 +167,7 @@ def _parameter_refusals(session: Session, args: list[str]) -> list[str]:
     apply(trial, set_pair(trial, resource_location(trial, name, "instance_attributes"), parameter, value))
     changed = trial.find_configured(name)
     assert changed is not None
-    known_problems = list(parameter_problems(element))  # Two mistakes can then be corrected one by one.
+    known_problems = list(map(in_words, parameter_problems(element)))  # Two mistakes can then be corrected one by one.
     return [] if known_problems else list(change_problems(changed, parameter))
 
 
@@ -320,6 +320,8 @@ def _ban(session: Session, args: list[str]) -> int:
 
 
 def _clear(session: Session, args: list[str]) -> int:
+    from ...commands.constraints import find_moves_of_relatives  # It loads the scheduler.
+
     if len(args) != 1:
         raise session.usage_error("clear RESOURCE")
     require_resource(session, args[0])
@@ -330,6 +332,8 @@ def _clear(session: Session, args: list[str]) -> int:
         session.info(f"constraints of moves and bans of {args[0]} are removed: {', '.join(removed_ids)}")
     else:
         session.info(f"{args[0]} has no constraint of a move or ban, so nothing was removed")
+    for constraint, owner in find_moves_of_relatives(session.cib(), args[0]).items():
+        session.info(f"{constraint} still applies to {args[0]}; `crm resource clear {owner}` removes it")
     session.record_direct_change()
     return 0
 
