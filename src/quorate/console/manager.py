@@ -15,6 +15,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base.local_time import local_now
 from quorate.host import clock
 from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages.console_logins import HistoryChange, LogExcerpt
@@ -88,9 +89,10 @@ class LiveCluster:
         return await self._viewer.console_status()
 
     async def status(self, principal: Principal) -> Status:
-        return await self._viewer.derive_for_user(
+        status = await self._viewer.derive_for_user(
             principal, "status", lambda snapshot: status_reading.build_console_status(snapshot, self._console_urls)
         )
+        return msgspec.structs.replace(status, at=int(local_now()))  # The rest is cached until the cluster changes.
 
     async def explain_placement(self, principal: Principal, resource: str) -> Why:
         explanation = await self._viewer.derive_for_user(

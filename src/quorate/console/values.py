@@ -244,6 +244,7 @@ class DownPeriod(msgspec.Struct, frozen=True, kw_only=True):
     is_promoted: bool = False  # Only the promoted instance was missing.
     is_end_unknown: bool = False  # The record ends at `ended_at`, and the resource was still down.
     unconfirmed_node: str = ""  # It may still run on this node.
+    service: str = ""  # The top-level resource.
 
 
 class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
@@ -259,6 +260,8 @@ class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
     next_step: Text | None = None  # What the operator should do now.
     down_periods: tuple[DownPeriod, ...] = ()
     has_omissions: bool = False  # The record has kept only some of the events.
+    service_downtimes: tuple[Text, ...] = ()  # Of the groups, clones and other services that run again.
+    duration_s: float | None = None  # None while the incident lasts.
 
 
 class Outage(msgspec.Struct, frozen=True, kw_only=True):
@@ -298,6 +301,7 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     dc: str = ""
     is_idle: bool = True
     is_maintenance: bool = False
+    is_cut_off: bool = False  # This node is alone and cannot send heartbeats, so the others may well be running.
     notes: tuple[Text, ...] = ()  # The banners that crm_mon shows.
     questions: tuple[Question, ...] = ()
     nodes: tuple[Node, ...] = ()

@@ -119,7 +119,7 @@ def _actions_section(view: PageView, node: Node) -> Element | None:
     i18n, inherited_maintenance = view.i18n, actions.inherited_maintenance(view.status)
     buttons = [
         button(i18n(code), paths.action_preview(action), "danger" if isinstance(action, Fence) else "")
-        for code, action in _available_actions(node)
+        for code, action in _available_actions(node, is_cut_off=view.status.is_cut_off)
         if not (inherited_maintenance and isinstance(action, Maintenance))
     ]
     return section(
@@ -135,8 +135,8 @@ def _actions_section(view: PageView, node: Node) -> Element | None:
     )
 
 
-def _available_actions(node: Node) -> Iterator[tuple[str, ConsoleAction]]:
-    if node.state in ("absent", "fencing"):
+def _available_actions(node: Node, *, is_cut_off: bool) -> Iterator[tuple[str, ConsoleAction]]:
+    if node.state in ("absent", "fencing") and not is_cut_off:
         yield "pages.do-confirm", ConfirmOff(node=node.name, confirm="")
     turn_on = not node.is_standby
     yield ("pages.do-standby" if turn_on else "pages.do-standby-off"), Standby(node=node.name, on=turn_on)

@@ -78,6 +78,7 @@ def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, s
         is_idle=not _has_pending_operation(snapshot.cluster)
         and not any(fence.state == "pending" for fence in reply.fences),
         is_maintenance=snapshot.cluster.maintenance_mode,
+        is_cut_off=bool(reply.dead_ports),
         notes=(*other_verdict_texts, *warnings),
         questions=tuple(questions(reply)),
         nodes=tuple(nodes(snapshot, console_urls)),

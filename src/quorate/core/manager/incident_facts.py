@@ -23,7 +23,7 @@ from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX
 from quorate.model.agents.results import result_message
 from quorate.model.cib import status
 from quorate.model.cib.handovers import is_reloading
-from quorate.model.cib.holdings import numeric_attribute
+from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, numeric_attribute
 from quorate.model.cib.update_marks import UPDATE_SET_ID
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
@@ -155,6 +155,8 @@ class LiveFactReader:
                 )
             self._watched[hello.node_id], self._boot_ids[name] = True, hello.boot_id
             self.losses.replaced_after.pop(name, None)
+        for element in cluster.state.cib.status.iterfind(f"node_state[@{HOLDING_ATTRIBUTE}]"):  # Its services ran on.
+            self._boot_ids.setdefault(element.get("uname", ""), element.get(HOLDING_ATTRIBUTE, ""))
         self.companions = {name: hello.incarnation for name, hello in hellos.items()}
         self._note_configuration()
         return facts
