@@ -13,7 +13,8 @@ from quorate.core.access.incidents import filter_incidents
 from quorate.model.cib import Cib
 from quorate.model.incidents import Fact
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.words import can_localize
+from quorate.model.sentences import say
+from quorate.model.words import can_localize, in_words
 from tests.console.outages import ERROR, HEALTHY, ReplyCluster
 from tests.console.stories import CRASH_LOOP, INCIDENT_PATH, NOW, STILL_DOWN, crash_loop, failure, gap, incident_of
 from tests.incident_samples import BAD_CHANGE, FAILED_FENCING, FAILOVER, LOSS
@@ -22,6 +23,8 @@ from .pages_helpers import CHINESE, page
 from .readings_helpers import AT, timelines
 
 LINK = Principal(user="", incident="abcdef00")
+
+SILENT = "n2 stopped answering on all heartbeat links"
 
 
 def summary(tree: html.HtmlElement) -> dict[str, str]:
@@ -39,7 +42,7 @@ def test_the_page_begins_with_the_cause_and_the_next_step() -> None:
         "Cause": "server failed on n1: not running",
         "Then": f"The start of server on n2 failed: {ERROR}",
         "Next step": "Fix the cause, then run crm resource cleanup server Clean up the failures of server",
-        "Downtime": "server has been down for 65 s",
+        "Downtime": "web has been down for 65 s",
     }
     (band,) = tree.xpath("//rect[@class='down']")
     assert float(band.get("x")[:-1]) + float(band.get("width")[:-1]) == pytest.approx(100)
@@ -58,13 +61,13 @@ def test_a_crash_loop_is_one_band_without_slivers() -> None:
     assert "(at least 16 times)" in tree.text_content() and tree.xpath("//main/section/svg/path/@class") == [
         "mark error"
     ]
-    assert summary(tree)["Downtime"] == "server keeps crashing: 100 times in 10 min" and "Then" not in summary(tree)
+    assert summary(tree)["Downtime"] == "web keeps crashing: 100 times in 10 min" and "Then" not in summary(tree)
 
 
 def test_a_crash_loop_that_is_over_ends_with_the_last_start() -> None:
     tree = incident_page(replace(HEALTHY, incidents=(crash_loop(ended_at=NOW),)))
     assert len(tree.xpath("//rect[@class='down']")) == 1 and len(tree.xpath("//rect[starts-with(@class, 'bar')]")) == 2
-    assert summary(tree)["Downtime"] == "server was down for 500.0 s"
+    assert summary(tree)["Downtime"] == "web was down for 500.0 s"
     assert summary(tree)["Next step"].startswith("Make sure that the cause is fixed on n1")
 
 
@@ -81,7 +84,7 @@ def test_an_outage_whose_end_was_not_recorded_is_not_said_to_last() -> None:
     facts = [failure(100, "monitor", "n1"), failure(130, "start", "n1")]
     incident = replace(incident_of(facts, [gap(100, None)]), is_truncated=True)
     assert list(list_down_periods(incident)) == [
-        DownPeriod(resource="server", began_at=100, ended_at=130, is_end_unknown=True)
+        DownPeriod(resource="server", service="web", began_at=100, ended_at=130, is_end_unknown=True)
     ]
     assert "at least 30 s" in summary(incident_page(replace(HEALTHY, incidents=(incident,))))["Downtime"]
 
@@ -89,10 +92,14 @@ def test_an_outage_whose_end_was_not_recorded_is_not_said_to_last() -> None:
 @pytest.mark.parametrize(
     ("facts", "cause", "later"),
     [
-        (FAILOVER, "n2 stopped answering on all heartbeat links", None),
-        ((replace(LOSS, has_rebooted=True),), "n2 rebooted without a shutdown", None),
-        ((replace(LOSS, actor="n3"),), "A heartbeat path to n2 broke, although n3 still heard it", None),
-        (FAILED_FENCING, "n2 stopped answering on all heartbeat links", "The fencing of n2 failed: not installed"),
+        (FAILOVER, f"{SILENT}. The fence device power found it already off", None),
+        (
+            (replace(LOSS, has_rebooted=True),),
+            "n2 rebooted without a shutdown, and was back before the other nodes missed it",
+            None,
+        ),
+        ((replace(LOSS, actor="n3"),), "n2 was left out of the membership, although n3 still heard it", None),
+        (FAILED_FENCING, f"{SILENT}. {in_words(say('losses.unknown'))}", "The fencing of n2 failed: not installed"),
         (
             BAD_CHANGE,
             "It began after a change by root@n1: ip: nic=eth9. The start of ip on n2 failed: not installed",

@@ -10,7 +10,7 @@ from quorate.analysis.replay.terminal import format_date_time
 from quorate.core.incidents.timeline import timeline_steps
 from quorate.model.ids import SECOND
 from quorate.model.incident_text import summary
-from quorate.model.incident_text.downtimes import known_until
+from quorate.model.incident_text.downtimes import known_until, list_service_outages
 from quorate.model.incident_text.steps import format_step, shorten
 from quorate.model.incidents import Incident, Interruption, total_downtime_ns
 
@@ -106,9 +106,10 @@ def format_list(incidents: Sequence[Incident], now: int | None) -> Iterator[str]
 
 
 def _row(incident: Incident, now: int | None) -> tuple[str, ...]:
-    services = list(dict.fromkeys(outage.service or outage.resource for outage in incident.interruptions))
+    outages = [outage for outage in list_service_outages(incident, now) if not outage.has_never_stopped]
+    services = list(dict.fromkeys(outage.name for outage in outages))
     closed_state = "planned" if incident.is_harmless else "unknown" if incident.ended_at is None else "over"
-    _, downtime_ns = incident.downtime_ns(known_until(incident, now))
+    downtime_ns = max((outage.most_ns for outage in outages), default=0)
     return (
         incident.id or "-",
         format_date_time(incident.started_at),

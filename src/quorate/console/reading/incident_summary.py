@@ -6,7 +6,7 @@ cause is taken from that incident alone, and the step names no service outside i
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -22,7 +22,7 @@ from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, is_
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words, message_or_fallback
 
-from ..values import Text
+from ..values import DownPeriod, Text
 from .snapshot import ClusterSnapshot
 from .texts import manager_text
 
@@ -60,10 +60,11 @@ def _describe_later_failure(incident: Incident) -> LocalizedText:
     return "" if is_same_subject and has_same_reason(first, _reason_of(last)) else _describe_fact(incident, last)
 
 
-def describe_downtimes(incident: Incident) -> Iterator[Text]:
+def describe_downtimes(incident: Incident, periods: Sequence[DownPeriod]) -> Iterator[Text]:
     """Yield the downtime of each service that runs again, and what it leaves open, with the figures of `explain`."""
     outages = list_service_outages(incident, None)
-    for outage in (outage for outage in outages if not outage.is_open):
+    down_names = {period.service for period in periods if period.ended_at is None or period.is_end_unknown}
+    for outage in (outage for outage in outages if not (outage.name in down_names or outage.has_never_stopped)):
         name = say("pages.as-promoted", resource=outage.name) if outage.is_promoted else outage.name
         least, most = round(outage.least_ns / SECOND, 1), round(outage.most_ns / SECOND, 1)
         if outage.is_range:

@@ -271,6 +271,7 @@ def timeline(snapshot: ClusterSnapshot, record: IncidentRecord) -> TimeLine:
     if source.change is not None and source.change.at < source.started_at:
         facts.insert(0, source.change)
     marks = sorted((mark for fact in facts for mark in _timeline_marks(fact)), key=lambda mark: mark.at)
+    periods = tuple(list_down_periods(source))
     return TimeLine(
         incident=record.incident,
         marks=tuple(marks),
@@ -284,9 +285,9 @@ def timeline(snapshot: ClusterSnapshot, record: IncidentRecord) -> TimeLine:
         cause=describe_cause(source),
         later_failure=describe_later_failure(source),
         next_step=find_next_step(snapshot, source),
-        down_periods=tuple(list_down_periods(source)),
+        down_periods=periods,
         has_omissions=source.omitted_facts > 0,
-        service_downtimes=tuple(describe_downtimes(source)),
+        service_downtimes=tuple(describe_downtimes(source, periods)),
         duration_s=None if source.ended_at is None else round((source.ended_at - source.started_at) / SECOND, 1),
     )
 

@@ -18,6 +18,7 @@ from quorate.model.incident_text.steps import (
 )
 from quorate.model.incident_text.summary import format_names
 from quorate.model.incidents import Fact, FactKind, Incident, primitive_name
+from quorate.model.incidents.sides import find_observers, list_silences
 from quorate.model.state.fencings import STILL_RUNNING_REASON, WATCHDOG_DEVICE
 from quorate.model.words import in_words
 
@@ -157,7 +158,8 @@ def _summary_clause(fact: Fact, incident: Incident, *, is_fence_target: bool) ->
         case FactKind.ATTRIBUTE if fact is incident.cause_fact or is_operator_request(fact):
             return format_attribute(fact)
         case FactKind.NODE_REJOINED if not is_fence_target:
-            return f"{fact.node} came back"
+            has_stayed = any(fact.node in find_observers(loss).nodes for loss in list_silences(incident))
+            return "" if has_stayed and not fact.has_rebooted else f"{fact.node} came back"
         case FactKind.SERVICE_EVENT if fact.event is not None and fact.event.is_confirmed:
             return format_event(fact, fact.event)
         case FactKind.ACTION_FAILED:

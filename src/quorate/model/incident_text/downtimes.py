@@ -40,6 +40,13 @@ class ServiceOutage(msgspec.Struct, frozen=True, kw_only=True):
         has_served_on = side is not None and not (side.is_unplugged or side.paused_ns)
         return not self.is_exact and (self.loss is None or has_served_on)
 
+    @property
+    def has_never_stopped(self) -> bool:
+        """Whether it only was out of sight, on a node that kept it running and had no known fault towards its clients."""
+        if self.loss is None or not self.is_range or self.least_ns:
+            return False
+        return all(gap.node == self.loss.node for gap in self.gaps)
+
 
 def known_until(incident: Incident, now: int | None) -> int:
     """Return the time up to which the open interruptions are known to have lasted."""
@@ -68,15 +75,17 @@ def list_service_outages(incident: Incident, now: int | None) -> list[ServiceOut
 
 def describe_uncertainty(incident: Incident, outages: list[ServiceOutage]) -> LocalizedText:
     """Say what a lost contact leaves open about the downtime, or return ""."""
-    if note := describe_blind_side(incident):
-        return note
+    unstopped = [outage for outage in outages if outage.has_never_stopped]
+    if unstopped and (loss := unstopped[0].loss) is not None:
+        names, seconds = tuple(outage.name for outage in unstopped), f"{unstopped[0].most_ns / SECOND:.1f}"
+        return say("losses.never-stopped", names=names, node=loss.node, seconds=seconds)
     for outage in outages:
         if outage.loss is not None and outage.is_range and not outage.is_open:
             return say("losses.served-on", node=outage.loss.node)
         if outage.loss is not None and not (outage.is_exact or outage.is_open):
             least_ns = min(other.least_ns for other in outages if other.loss is not None)
             return say("losses.counted-from-silence", node=outage.loss.node, seconds=f"{least_ns / SECOND:.1f}")
-    return ""
+    return describe_blind_side(incident)
 
 
 def _find_loss(incident: Incident, gaps: list[Interruption]) -> Fact | None:

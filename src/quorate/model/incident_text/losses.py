@@ -47,6 +47,8 @@ def describe_loss(loss: Fact, incident: Incident, during: str = "") -> Localized
     node, nodes = loss.node, tuple(fact.node for fact in list_joint_losses(loss, incident))
     if loss.has_rebooted:
         return say("losses.rebooted", node=node, during=during)
+    if _is_fenced_late(loss, incident):
+        return say("losses.fenced-late", node=node)
     if sides := list_faulty_sides(loss, incident):
         return _join(*map(_describe_own_fault, sides), _describe_others(loss, sides, nodes))
     if loss.actor:
@@ -75,6 +77,8 @@ def describe_consequences(incident: Incident) -> LocalizedText:
 
 def advise_inquiry(loss: Fact, incident: Incident) -> Sentence:
     """Say where to look for the cause of a silence."""
+    if _is_fenced_late(loss, incident):
+        return say("losses.step-earlier")
     match list_faulty_sides(loss, incident):
         case [Side(nodes=nodes, dead_ports=ports)] if ports:
             return say("losses.step-ports", node=nodes[0], ports=ports)
@@ -156,6 +160,15 @@ def _went_down(loss: Fact, incident: Incident) -> bool:
         return False
     event = _find_next(loss, incident, FactKind.NODE_REJOINED, FactKind.FENCED)
     return bool(_find_device_that_found_off(loss, incident)) or (event is not None and event.has_rebooted)
+
+
+def _is_fenced_late(loss: Fact, incident: Incident) -> bool:
+    """Return whether the silence is the work of a fencing from before the incident, as when a split has just healed."""
+    first = _find_next(loss, incident, FactKind.FENCING_REQUESTED, FactKind.FENCED)
+    is_requested = any(fact.kind is FactKind.FENCING_REQUESTED and fact.node == loss.node for fact in incident.facts)
+    if first is None or is_requested or incident.omitted_facts or len(loss.sides) > 1:
+        return False
+    return _is_fenced_by_device(first) and first.duration_ns > 0 and first.at - first.duration_ns < loss.at
 
 
 def _find_device_that_found_off(loss: Fact, incident: Incident) -> str:

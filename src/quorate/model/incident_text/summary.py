@@ -184,7 +184,8 @@ def service_label(outage: Interruption) -> str:
 def format_downtime(incident: Incident, now: int | None) -> str:
     """Name each service with the total length of its outages. Those that are still down come first."""
     is_end_unknown = now is None or not incident.is_ongoing
-    parts = [_format_outage(outage, is_end_unknown=is_end_unknown) for outage in list_service_outages(incident, now)]
+    outages = [outage for outage in list_service_outages(incident, now) if not outage.has_never_stopped]
+    parts = [_format_outage(outage, is_end_unknown=is_end_unknown) for outage in outages]
     if omitted_count := len(parts[NAMES_MAX:]) + incident.omitted_interruptions:
         parts[NAMES_MAX:] = [f"and {omitted_count} more"]
     is_unknown = incident.cause in (IncidentCause.RECORDING_GAP, IncidentCause.CLUSTER_RESTARTED)

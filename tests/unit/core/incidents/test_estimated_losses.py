@@ -8,7 +8,7 @@ import pytest
 
 from quorate.core.incidents.losses import LossReader
 from quorate.model.ids import SECOND
-from quorate.model.incidents import FactKind
+from quorate.model.incidents import FactKind, Side
 
 from .onset_helpers import account
 from .told import done, fact, runs
@@ -20,7 +20,7 @@ def test_a_time_that_is_derived_from_the_token_is_an_estimate(is_reported: bool)
     reader.token_ns = 3 * SECOND
     contacts = ((1, 96 * SECOND, 0),) if is_reported else None
     event = SimpleNamespace(view=SimpleNamespace(nodes=(2,)), last_contacts=contacts, broken_paths=())
-    loss = reader.describe_loss(event, 1, lambda node_id: f"n{node_id}", at, 100 * SECOND)
+    loss = reader.describe_loss(event, 1, lambda node_id: f"n{node_id}", at, 100 * SECOND, Side())
     lines = account(runs(("web", "n1")), loss, fact(11, FactKind.FENCED, node="n1"), *done(12, "start", "n2"))
     assert any(line.endswith("n1 was heard for the last time") for line in lines) == is_reported
     assert sum("(estimated: " in line for line in lines) == (0 if is_reported else 2)

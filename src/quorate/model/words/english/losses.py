@@ -26,6 +26,7 @@ SENTENCES: Mapping[str, str] = {
     "silent": "{node} stopped answering on all heartbeat links{during}",
     "all-silent": "contact with {nodes:row} was lost at the same moment, on all heartbeat links{during}",
     "of-node": "{node}: {detail}",
+    "fenced-late": "a fencing that had been requested earlier switched {node} off",
     "found-off": "The fence device {device} found it already off",
     "came-back": "It came back without a reboot. Cause unknown: a hang and a network fault look the same from here",
     "unknown": "Cause unknown: a power loss, a crash, a hang and a network fault at either end look the same from here",
@@ -38,7 +39,7 @@ SENTENCES: Mapping[str, str] = {
     "paused": "{node} stood still for {seconds} s, as a paused or overloaded machine does",
     "may-run": "It lost contact with {nodes:listed}, which may be running",
     "direct-cable": "A direct cable also loses its carrier when the node at its other end is off",
-    "kept-running": "{nodes:listed} had no fault, and kept running",
+    "kept-running": "{nodes:listed} kept running",
     "split": "the cluster split into {sides:and}",
     "side": "({nodes:row})",
     "both-sides": (
@@ -62,10 +63,12 @@ SENTENCES: Mapping[str, str] = {
     "step-ports": "check the cable, the switch port, the address and the firewall of {ports:listed} on {node}",
     "step-paused": "find out why {node} stood still (the log of its hypervisor, its load and its kernel log)",
     "step-network": "check the network and the firewalls between the nodes (`quorate links`)",
+    "step-earlier": "see the incident before this one (`quorate explain --incident list`)",
     "step-path": "check the network and the firewalls between {node} and {nodes:row} (`quorate links`)",
     "step-node": "check the power, the network and the kernel log on {node} (after a reboot: `journalctl -b -1 -e`)",
     # Notes on the downtime.
-    "counted-from-silence": "counted from when {node} fell silent; at least {seconds} s if clients could still reach it",
+    "counted-from-silence": "counted from when {node} fell silent; as little as {seconds} s if clients could still reach it",
     "served-on": "the shorter time applies if clients could reach {node}, which kept running",
+    "never-stopped": "{names:several} kept running on {node}; if clients could not reach it, that was for {seconds} s",
     "no-sight": "it is not known whether clients could reach {nodes:listed}",
 }
