@@ -8,9 +8,9 @@ from tests.incident_grid.table import LIVE_SETUPS, Cell, choose_cells
 
 pytestmark = pytest.mark.namespaces
 
-# The lab cannot drop the client's packets to one node.
+NOT_PLAYED = ("isolated", "off-on-direct-cable")  # These labs cannot drop the client's packets, and have only switches.
 CELLS = [
-    cell for cell in choose_cells(LIVE_SETUPS, "virtual-ip.cables-pulled.standby") if cell.fault.name != "isolated"
+    cell for cell in choose_cells(LIVE_SETUPS, "virtual-ip.cables-pulled.standby") if cell.fault.name not in NOT_PLAYED
 ]
 
 

@@ -127,6 +127,7 @@ class SimulatedRig:
         crash = nodes.ServiceDies(node=victim, resource=server)
         parts = {
             "power-cut": [nodes.PowerCut(node=victim, is_unplugged=True)],
+            "off-on-direct-cable": [nodes.PowerCut(node=victim, is_unplugged=True)],
             "reset": [nodes.PowerCut(node=victim, duration_ns=3 * SECOND)],
             "hang": [nodes.MachinePause(node=victim, duration_ns=FAULT_NS)],
             "pause": [nodes.MachinePause(node=victim, duration_ns=6 * SECOND, pauses_watchdog=True)],
@@ -144,9 +145,9 @@ class SimulatedRig:
         for part in parts:
             part.inject(self.cluster)
             repairs.callback(part.repair, self.cluster)
-        if fault in ("cables-pulled", "ports-down"):
-            self._dead_ports.add(victim)
-            repairs.callback(self._dead_ports.clear)
+        dead_ports = {"cables-pulled": victim, "ports-down": victim, "off-on-direct-cable": outward[0][1]}
+        self._dead_ports = {dead_ports.get(fault, "")}
+        repairs.callback(self._dead_ports.clear)
 
     def watch_fault(self) -> Iterator[None]:
         for seconds in ASKED_AFTER_S:

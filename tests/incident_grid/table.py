@@ -22,6 +22,7 @@ class Fault:
 
 FAULTS = (
     Fault("power-cut", stops_victim=True),
+    Fault("off-on-direct-cable", stops_victim=True),  # A power cut, after which the peer has no carrier.
     Fault("reset", stops_victim=True),
     Fault("hang", stops_victim=True),
     Fault("pause", stops_victim=True),
@@ -59,5 +60,6 @@ def choose_cells(setups: tuple[str, ...], sample: str) -> list[Cell]:
         cell
         for cell in cells
         if not (cell.fault.needs_service and cell.role == "standby" and cell.setup != "virtual-ip")
+        if not (cell.fault.name == "off-on-direct-cable" and cell.setup.startswith("three"))
         if any(fnmatch(str(cell), pattern) for pattern in patterns)
     ]

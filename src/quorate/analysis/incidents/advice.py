@@ -273,7 +273,7 @@ def _format_locations(incident: Incident, cluster: Cluster) -> str:
             node.name for node in part.running_on if is_serving and node.online and not node.unclean
         )
     names_by_place: dict[str, list[str]] = {}
-    for name, nodes in nodes_by_name.items():
+    for name, nodes in _join_members(nodes_by_name, incident).items():
         names_by_place.setdefault(f"running on {format_names(nodes)}" if nodes else "not known to run", []).append(name)
     if offline_nodes := _offline_nodes(incident, cluster):
         names_by_place["offline"] = offline_nodes
@@ -281,6 +281,16 @@ def _format_locations(incident: Incident, cluster: Cluster) -> str:
         f"{format_names(names)} {'is' if len(names) == 1 else 'are'} {place}" for place, names in names_by_place.items()
     )
     return "; ".join(clauses) or "the cluster has nothing left to do about it"
+
+
+def _join_members(nodes_by_name: dict[str, list[str]], incident: Incident) -> dict[str, list[str]]:
+    """Put a service in place of its members, if they are all in the same place."""
+    joined = dict(nodes_by_name)
+    for (service, _), gaps in incident.interruptions_by_service.items():
+        members = {gap.resource for gap in gaps} & joined.keys()
+        if len({tuple(joined[member]) for member in members}) == 1:
+            joined[service] = [joined.pop(member) for member in members][0]
+    return joined
 
 
 def _offline_nodes(incident: Incident, cluster: Cluster) -> list[str]:

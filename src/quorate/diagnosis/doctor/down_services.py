@@ -243,7 +243,7 @@ def _recovery_point(states: ClusterStates, services: Sequence[Resource]) -> Heal
 
 def _stopped_point(states: ClusterStates, services: Sequence[Resource]) -> HealthStatement:
     names = tuple(rsc.id for rsc in services)
-    if states.lost_nodes and not states.may_start:
+    if states.lost_nodes and (states.reply.dead_ports or not states.may_start):
         return make_point("error", "down-here", names=names)
     if states.lost_nodes:
         return make_point("error", "down-lost", names=names, nodes=states.lost_nodes)

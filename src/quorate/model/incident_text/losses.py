@@ -36,6 +36,8 @@ def list_faulty_sides(loss: Fact, incident: Incident) -> list[Side]:
 
 def describe_briefly(loss: Fact, incident: Incident) -> Sentence:
     """Return the cause of a silence in a few words."""
+    if doubt := _describe_dead_cable(loss, incident):
+        return doubt
     if sides := list_faulty_sides(loss, incident):
         side = sides[0]
         return say("losses.cut-off", node=side.nodes[0]) if side.dead_ports else _describe_own_fault(side)
@@ -49,6 +51,8 @@ def describe_loss(loss: Fact, incident: Incident, during: str = "") -> Localized
         return say("losses.rebooted", node=node, during=during)
     if _is_fenced_late(loss, incident):
         return say("losses.fenced-late", node=node)
+    if doubt := _describe_dead_cable(loss, incident):
+        return say("losses.either", what=doubt, other=node)
     if sides := list_faulty_sides(loss, incident):
         return _join(*map(_describe_own_fault, sides), _describe_others(loss, sides, nodes))
     if loss.actor:
@@ -124,10 +128,18 @@ def _describe_own_fault(side: Side) -> Sentence:
     return say("losses.paused", node=side.nodes[0], seconds=f"{side.paused_ns / SECOND:.1f}")
 
 
+def _describe_dead_cable(loss: Fact, incident: Incident) -> Sentence | None:
+    """Describe dead ports that may as well be the far end of a direct cable, as long as the lost node has not spoken."""
+    side = find_observers(loss)
+    is_alone = len(loss.sides) == 1 and len(list_joint_losses(loss, incident)) == 1
+    if is_alone and side.dead_ports and side in list_faulty_sides(loss, incident):
+        return say("losses.cannot-send", node=side.nodes[0], other=loss.node, ports=side.dead_ports)
+    return None
+
+
 def _describe_others(loss: Fact, faulty_sides: list[Side], lost_nodes: tuple[str, ...]) -> LocalizedText:
     if len(loss.sides) == 1:
-        caveat = say("losses.direct-cable") if loss.sides[0].dead_ports and len(lost_nodes) == 1 else ""
-        return _join(say("losses.may-run", nodes=lost_nodes), caveat)
+        return say("losses.may-run", nodes=lost_nodes)
     nodes = tuple(node for side in loss.sides if side not in faulty_sides for node in side.nodes)
     return say("losses.kept-running", nodes=nodes) if nodes else ""
 

@@ -32,7 +32,11 @@ SENTENCES: Mapping[str, str] = {
     "ports-dead": "{node} 断网：它无法通过 {ports:listed} 发送（没有载波、没有地址，或被本机防火墙拦截）",
     "paused": "{node} 停顿了 {seconds} 秒，被暂停或过载的机器会如此",
     "may-run": "它与 {nodes:listed} 失去联系，对方可能仍在运行",
-    "direct-cable": "另一端的节点关机时，直连网线也会失去载波",
+    "cannot-send": "{node} 与 {other} 失去联系，并且无法通过 {ports:listed} 发送",
+    "either": (
+        "{what}（没有载波、没有地址，或被本机防火墙拦截）。要么是它自己的网络出了故障，{other} 可能仍在运行；"
+        "要么那是直连网线，而 {other} 已关机"
+    ),
     "kept-running": "{nodes:listed} 一直在运行",
     "split": "集群分裂为 {sides:and}",
     "side": "（{nodes:row}）",

@@ -38,7 +38,11 @@ SENTENCES: Mapping[str, str] = {
     "ports-dead": "{node} was cut off: it could not send on {ports:listed} (no carrier, no address, or a firewall of its own)",
     "paused": "{node} stood still for {seconds} s, as a paused or overloaded machine does",
     "may-run": "It lost contact with {nodes:listed}, which may be running",
-    "direct-cable": "A direct cable also loses its carrier when the node at its other end is off",
+    "cannot-send": "{node} lost contact with {other}, and could not send on {ports:listed}",
+    "either": (
+        "{what} (no carrier, no address, or a firewall of its own). Either its own network has failed, and {other} may be "
+        "running, or that is a direct cable, and {other} is off"
+    ),
     "kept-running": "{nodes:listed} kept running",
     "split": "the cluster split into {sides:and}",
     "side": "({nodes:row})",
