@@ -6,7 +6,6 @@ The key is new for each check and is never stored or shown, so a digest lets nob
 from __future__ import annotations
 
 import errno
-import hashlib
 import hmac
 import os
 import re
@@ -19,6 +18,7 @@ from quorate.model.secrets import names_a_secret
 
 READ_BYTES_MAX = 1024**3  # per check
 _DIGEST_BYTES = 8
+_CHUNK_BYTES = 256 * 1024
 _NODE_SPECIFIC_LINE = re.compile(r"^\W*(?:server|node|broker)[-_. ]?id\b|^\W*report[-_]host\b", re.IGNORECASE)
 _NAME = re.compile(r"[\w.-]+")
 _INDENTED_FORMATS = (".py", ".yaml", ".yml")
@@ -86,7 +86,7 @@ class FileDigester:
         return text if self._node_specific_pattern is None else self._node_specific_pattern.sub("(own)", text)
 
     def digest(self, text: str) -> str:
-        return hmac.digest(self._key, text.encode(errors="surrogateescape"), "sha256")[:_DIGEST_BYTES].hex()
+        return hmac.digest(self._key, text.encode(errors="backslashreplace"), "sha256")[:_DIGEST_BYTES].hex()
 
     def digest_of_bytes(self, path: str) -> str:
         """Return the digest of a regular file as it is. Raises OSError, also beyond the bound for one check."""
@@ -97,7 +97,9 @@ class FileDigester:
             if status.st_size > self._remaining_bytes:
                 raise OSError(errno.EFBIG, f"one check reads at most {READ_BYTES_MAX >> 20} MiB")
             self._remaining_bytes -= status.st_size
-            code = hashlib.file_digest(file, lambda: hmac.new(self._key, digestmod="sha256"))  # type: ignore[arg-type, return-value]
+            code = hmac.new(self._key, b"", "sha256")
+            for _ in range(0, status.st_size, _CHUNK_BYTES):
+                code.update(file.read(_CHUNK_BYTES))
         return code.digest()[:_DIGEST_BYTES].hex()
 
     def digest_of_lines(self, lines: Mapping[int, str]) -> str:

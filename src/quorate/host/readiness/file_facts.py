@@ -8,6 +8,7 @@ import pwd
 import re
 import stat
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from fnmatch import fnmatchcase
 
 from quorate.core.readiness.runtime_paths import has_runtime_name, is_created_at_runtime
 from quorate.model.readiness import DATA, ReadinessFact
@@ -31,9 +32,12 @@ _INSTALLED_DIRECTORIES = ("/etc", "/usr", "/opt", "/bin", "/sbin", "/lib", "/lib
 _STATE_DIRECTORIES = ("/var/lib", "/var/cache")
 _KEY_STORE_SUFFIXES = (".der", ".p12", ".pfx", ".jks", ".keytab", ".key", ".jar", ".war")
 # Each installation generates these for itself. Other facts cover what a service needs of the system's tables.
-_OWN_FILE = re.compile(
-    r"/etc/(?:mysql/debian\.cnf|(?:bind/)?rndc\.key|machine-id|hostname|mailname|hosts|resolv\.conf|g?shadow|passwd|group"
-    r"|fstab|mtab|adjtime|ld\.so\.cache|ssh/ssh_host_.*|iscsi/initiatorname\.iscsi|ssl/\w+/ssl-cert-snakeoil\.\w+)"
+_OWN_FILES = tuple(
+    f"/etc/{name}"
+    for name in """
+    mysql/debian.cnf bind/rndc.key rndc.key ssl/*/ssl-cert-snakeoil.* ssh/ssh_host_* iscsi/initiatorname.iscsi
+    machine-id hostname mailname hosts resolv.conf passwd shadow group gshadow fstab mtab adjtime ld.so.cache
+    """.split()
 )
 MAP_SUFFIXES = (".db", ".cdb", ".lmdb")  # Postfix's compiled tables, whose bytes differ with each `postmap`.
 _ZONE = re.compile(r"\sSOA\s")
@@ -84,7 +88,7 @@ def _content_facts(
         yield ReadinessFact("digest", path, DATA, named_by)
         yield from _stale_map_facts(path)
         return
-    if _OWN_FILE.fullmatch(path):
+    if any(fnmatchcase(path, pattern) for pattern in _OWN_FILES):
         yield ReadinessFact("digest", path, DATA, named_by)
         return
     lines = {} if text is None else significant_lines(path, text)
@@ -102,7 +106,11 @@ def _is_data(path: str, status: os.stat_result, text: str | None) -> bool:
         return True
     if is_below(path, _INSTALLED_DIRECTORIES) or is_program(path) or path.endswith(_KEY_STORE_SUFFIXES):
         return False
-    return text is None or (is_below(path, _STATE_DIRECTORIES) and status.st_uid != 0)
+    return text is None or _is_daemon_state(path, status)
+
+
+def _is_daemon_state(path: str, status: os.stat_result) -> bool:
+    return is_below(path, _STATE_DIRECTORIES) and status.st_uid != 0
 
 
 def _stale_map_facts(path: str) -> Iterator[ReadinessFact]:
@@ -151,7 +159,9 @@ def _has_files(directory: str, skipped_directories: Sequence[str]) -> bool | Non
     pending_directories, entry_count = [directory], 0
     while pending_directories:
         try:
-            with os.scandir(pending_directories.pop()) as entries:
+            if _is_daemon_state(parent := pending_directories.pop(), os.stat(parent)):
+                continue
+            with os.scandir(parent) as entries:
                 for entry in entries:
                     entry_count += 1
                     if entry_count > SEARCHED_ENTRIES_MAX:
@@ -171,7 +181,7 @@ def _is_lasting(entry: os.DirEntry[str]) -> bool:
     status = entry.stat(follow_symlinks=False)
     if stat.S_ISLNK(status.st_mode):
         return True
-    is_state = has_runtime_name(entry.name) or (is_below(entry.path, _STATE_DIRECTORIES) and status.st_uid != 0)
+    is_state = has_runtime_name(entry.name) or _is_daemon_state(entry.path, status)
     return stat.S_ISREG(status.st_mode) and status.st_size > 0 and not is_state
 
 

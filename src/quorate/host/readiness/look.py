@@ -229,7 +229,7 @@ def _inspect_service(
     file_results = list(_file_results(request, path_finder, digester, node_facts))
     yield from file_results
     for directory in trees:
-        if directory in path_finder.paths and not is_below(directory, (tree for tree in trees if tree != directory)):
+        if directory in path_finder.paths:
             yield from tree_facts(directory, digester, skipped_paths)
     file_facts = [result for result in file_results if isinstance(result, ReadinessFact)]
     yield from machine.space_facts(machine.directories_written_by_service(file_facts))

@@ -98,12 +98,12 @@ def owning_packages(paths: Iterable[str]) -> dict[str, str]:
     return owner_by_path
 
 
-def list_configuration(files: Iterable[str]) -> list[str]:
-    """Return what the packages of these files have installed in /etc."""
+def list_package_paths(files: Iterable[str]) -> list[str]:
+    """Return what the packages of these files have installed in /etc and /var."""
     if not (names := sorted(set(owning_packages(files).values()))):
         return []
     argv = ["dpkg-query", "-L", *names] if shutil.which("dpkg-query") else ["rpm", "-ql", *names]
-    return [line for line in output(argv).splitlines() if line.startswith("/etc/")]
+    return [line for line in output(argv).splitlines() if line.startswith(("/etc/", "/var/"))]
 
 
 def _owners_by_rpm(paths: Iterable[str]) -> dict[str, str]:

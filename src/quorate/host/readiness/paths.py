@@ -49,7 +49,7 @@ _LOG_SUFFIXES = (".log", ".err")
 # The copies that editors, administrators and package managers leave beside a configuration file.
 _UNUSED_NAME = re.compile(
     r"(?:~|\.(?:bak|backup|old|orig|save|sw[op]|(?:dpkg|ucf)-[a-z]+|rpm(?:new|orig|save)|disabled|off|example|sample|md)"
-    r"|\.(?:conf|cnf|cfg|cf|ini)[._-](?:bak|old|orig|\d)[\w.-]*|^README.*)$"
+    r"|\.(?:conf|cnf|cfg|cf|ini)[._-](?:bak|old|orig|\d)[\w.-]*|(?:^|/)README[^/]*|\.d/[^/]*\.txt)$"
 )
 # Relative names in a service's other files begin at such a directory.
 _BASE_DIRECTIVE = re.compile(r"""^\s*(?:crt-base|ca-base|directory|ServerRoot)\s+["']?(/[^\s"';]+)""", re.MULTILINE)
@@ -89,7 +89,7 @@ def read_text_file(path: str) -> str | None:
 
 
 def is_unused_name(name: str) -> bool:
-    """Return whether a name is that of a backup copy, an example or the like."""
+    """Return whether a name or path is that of a backup copy, an example or the like."""
     return _UNUSED_NAME.search(name) is not None
 
 
@@ -102,7 +102,7 @@ def list_matches(pattern: str) -> list[str]:
     if not pattern.endswith("/"):
         return sorted(glob.glob(pattern))
     paths = glob.glob(f"{glob.escape(pattern)}*")
-    return sorted(path for path in paths if not is_unused_name(os.path.basename(path)) and not os.path.isdir(path))
+    return sorted(path for path in paths if not is_unused_name(path) and not os.path.isdir(path))
 
 
 class ServicePathFinder:
@@ -241,7 +241,7 @@ class ServicePathFinder:
         self.patterns[f"{path}/"] = None
         for name in names[:DIRECTORY_ENTRIES_MAX]:
             entry_path = os.path.join(path, name)
-            if is_unused_name(name) or (depth and os.path.isdir(entry_path)):
+            if is_unused_name(entry_path) or (depth and os.path.isdir(entry_path)):
                 continue
             self._add_path(entry_path, path, directories, depth + 1)
 

@@ -36,6 +36,7 @@ _FOREIGN_DIRECTORY = re.compile(
 _GENERAL_PROGRAM = re.compile(
     r"(?:ba|da|k|z)?sh|env|true|sleep|java|node|perl|php|python|ruby|systemctl|su|runuser|start-stop-daemon|kill"
 )
+_WORKING_DIRECTORY = re.compile(r"/var/(?:lib|spool|log|cache)/(?!dpkg$|systemd$|misc$)[^/]+")
 _MAPPED_LIBRARY = re.compile(r" (/\S+\.so(?:\.\d+)*)$", re.MULTILINE)
 _SYSTEM_LIBRARY = re.compile(r"(?:/usr)?/lib(?:64)?(?:/\w+-linux-\w+)?/[^/]+")  # The packages' versions cover these.
 _QUOTED_CONFIGURATION = re.compile(r"""["'](/etc/[\w./@+-]+)["']""")
@@ -92,8 +93,12 @@ def add_unnamed_paths(
     )
     for program in () if has_own_file else known_programs:
         finder.follow_parameters({program: " ".join(filter(os.path.lexists, _MAIN_FILES[program_name(program)]))})
+    own_files = [path for path in first_paths if is_program(path) and not _is_general(path)]
+    package_paths = packages.list_package_paths([*own_files, *(path for unit in units for path in unit.files[:1])])
+    for path in filter(_WORKING_DIRECTORY.fullmatch, package_paths):
+        finder.add(path, path, is_optional=True, is_searched=False)
     if not known_programs or len(units) > 1:
-        _add_surroundings(finder, units, first_paths)
+        _add_surroundings(finder, units, first_paths, package_paths)
     for pid in sorted(pids):
         for library in dict.fromkeys(_MAPPED_LIBRARY.findall(read_text_or_empty(f"/proc/{pid}/maps"))):
             if not _SYSTEM_LIBRARY.fullmatch(library):
@@ -106,7 +111,19 @@ def add_unnamed_paths(
     for directory in directories:
         if finder.paths[directory].depth == 0 or directory in code_directories:
             _add_quoted_paths(finder, directory, skipped_paths)
-    return tuple(directories)
+    return _outermost(directories)
+
+
+def _outermost(directories: Sequence[str]) -> tuple[str, ...]:
+    """Return the directories that are not within another. /var/www counts only if no site in it is named."""
+    path_by_target = {os.path.realpath(path): path for path in reversed(directories)}
+    if any(path.startswith("/var/www/") for path in directories):
+        path_by_target.pop("/var/www", None)
+    return tuple(
+        path
+        for target, path in path_by_target.items()
+        if not any(target.startswith(f"{other}/") for other in path_by_target)
+    )
 
 
 def _names_configuration(argv: Sequence[str]) -> bool:
@@ -121,20 +138,19 @@ def _code_directory(path: str) -> str:
     return os.path.dirname(directory) if os.path.basename(directory) in ("bin", "sbin") else directory
 
 
-def _add_surroundings(finder: ServicePathFinder, units: Sequence[Unit], first_paths: Sequence[str]) -> None:
+def _add_surroundings(
+    finder: ServicePathFinder, units: Sequence[Unit], first_paths: Sequence[str], package_paths: Sequence[str]
+) -> None:
     """Add the configuration beside the files that the service names first, or else that of its packages."""
     directories = [os.path.dirname(path) for path in first_paths if file_type(path) == "file"]
     if not (directories := list(filter(_is_own_directory, directories))):
         names = (unit.name.rpartition(".")[0].partition("@")[0] for unit in units)
         directories = list(filter(_is_own_directory, (f"/etc/{name}" for name in names)))
-    if not directories:
-        own_files = [path for path in first_paths if is_program(path) and not _is_general(path)]
-        own_files += (path for unit in units for path in unit.files[:1])
-        for path in packages.list_configuration(own_files):
-            if _is_own_directory(path) and path.count("/") == 2:
-                directories.append(path)
-            elif path.count("/") == 2 and file_type(path) == "file":
-                finder.add(path, path, is_optional=True)
+    for path in () if directories else (path for path in package_paths if os.path.dirname(path) == "/etc"):
+        if _is_own_directory(path):
+            directories.append(path)
+        elif file_type(path) == "file":
+            finder.add(path, path, is_optional=True)
     for directory in dict.fromkeys(directories):
         if not any(path.startswith(f"{directory}/") for files in _MAIN_FILES.values() for path in files):
             _add_neighbours(finder, directory)

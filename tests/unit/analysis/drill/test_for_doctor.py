@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.analysis.drill import check, for_doctor
-from quorate.core.readiness import special
+from quorate.core.readiness import runtime_paths
 from quorate.diagnosis.doctor.facts import SkippedCheck
 from quorate.host.readiness import look, paths
 from quorate.model.dates.zones import LocalTime
@@ -166,7 +166,7 @@ def test_a_service_that_is_compared_alone_may_use_the_link_of_another(nodes, mon
 
     monkeypatch.setattr(nodes, "_report", inspect)
     monkeypatch.setattr(paths, "_IGNORED_DIRECTORIES", ())
-    monkeypatch.setattr(special, "_RUNTIME_DIRECTORIES", ())
+    monkeypatch.setattr(runtime_paths, "_RUNTIME_DIRECTORIES", ())
     state = pair(
         up("power", "app") + up("other").replace("Dummy", "symlink"),
         resources=APP + resource("other", "ocf:pacemaker:symlink") + POWER,
