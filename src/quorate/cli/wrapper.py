@@ -21,6 +21,7 @@ from quorate.model.text.escaping import (
     format_invisible_warning,
     set_output_encoding,
 )
+from quorate.model.text.xml_errors import describe_xml_refusal
 
 EXIT_USAGE, EXIT_CONFIG, EXIT_INTERRUPTED = 64, 78, 130
 
@@ -132,6 +133,11 @@ def _run(command: click.Command, arguments: Sequence[str] | None) -> NoReturn:
     except click.Abort:
         click.echo("interrupted", err=True)
         sys.exit(EXIT_INTERRUPTED)
+    except ValueError as error:
+        if not (refusal := describe_xml_refusal(error, sys.argv[1:] if arguments is None else arguments)):
+            raise
+        click.echo(f"error: {refusal}", err=True)
+        sys.exit(EXIT_USAGE)
     except ModuleNotFoundError as error:
         if error.name not in sys.stdlib_module_names:
             raise

@@ -19,6 +19,7 @@ from types import ModuleType
 
 import quorate.base.lean_msgspec  # noqa: F401 - It must precede each import of msgspec.
 from quorate.model.text.escaping import format_invisible_warning
+from quorate.model.text.xml_errors import describe_xml_refusal
 
 from ..command_line.slow_commands import activity_of_call
 from ..failure import CommandFailed, Exit
@@ -82,6 +83,11 @@ def _execute(call: Invocation) -> int:
     except UnicodeEncodeError as error:
         call.print_error(f"{call.name}: {ascii(error.object[error.start : error.end])} is not UTF-8 text")
         return Exit.DATAERR
+    except ValueError as error:
+        if not (refusal := describe_xml_refusal(error, call.args)):
+            raise
+        call.print_error(f"{call.name}: {refusal}")
+        return Exit.USAGE
     except RecursionError:
         call.print_error(f"{call.name}: the input is nested too deeply")
         return Exit.DATAERR

@@ -10,6 +10,8 @@ from collections.abc import Callable
 
 from lxml import etree
 
+from quorate.model.text.xml_errors import describe_xml_refusal, escape_non_xml
+
 from ..command_line.options import OptionTable, ParsedArgs, with_options
 from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
@@ -70,7 +72,7 @@ def new_result_document(call: Invocation) -> etree._Element:
     """Create the root element of a result document."""
     root = etree.Element("pacemaker-result")
     root.set("api-version", API_VERSION)
-    root.set("request", " ".join([call.name, *call.args]))
+    root.set("request", escape_non_xml(" ".join([call.name, *call.args])))
     return root
 
 
@@ -80,7 +82,7 @@ def finish_result_document(root: etree._Element, code: int, errors: tuple[str, .
     if errors:
         errors_element = etree.SubElement(status, "errors")
         for text in errors:
-            etree.SubElement(errors_element, "error").text = text
+            etree.SubElement(errors_element, "error").text = escape_non_xml(text)
     return serialize(root)
 
 
@@ -122,7 +124,7 @@ def run_with_output(
         if output.root is None:
             return body(output)
         try:
-            code = body(output)
+            code = _run_for_xml(body, output)
             call.out.write(finish_result_document(output.root, code, tuple(output.errors)))
             return code
         except CommandFailed as failure:
@@ -132,6 +134,16 @@ def run_with_output(
     finally:
         if file_sink is not None:
             file_sink.close()
+
+
+def _run_for_xml(body: Callable[[CommandOutput], int], output: CommandOutput) -> int:
+    """Run `body`, and raise CommandFailed for a text that XML cannot hold, so that the result reports it."""
+    try:
+        return body(output)
+    except ValueError as error:
+        if refusal := describe_xml_refusal(error, output.call.args):
+            raise CommandFailed(Exit.USAGE, refusal) from None
+        raise
 
 
 def with_output(

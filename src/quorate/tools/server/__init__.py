@@ -411,7 +411,18 @@ class ToolServer:
             out_is_tty=call.stdout_tty,
             stdin_is_tty=call.stdin_tty,
         )
-        channel.finish(self._run(invocation))
+        try:
+            code = self._run(invocation)
+        except (CallerDisconnected, OSError):
+            raise
+        except Exception as error:  # a bug
+            traceback.print_exc()
+            invocation.print_error(
+                f"{call.name}: an internal error ({type(error).__name__}) ended the command, so check what it has "
+                "changed. This is a bug in quorate; please report it, with the traceback from `journalctl -u quorate`"
+            )
+            code = Exit.SOFTWARE
+        channel.finish(code)
 
 
 def _serve_until_closed(server: ToolServer) -> int:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from quorate.model.sentences import say
+from quorate.model.text.xml_errors import describe_xml_refusal
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
@@ -158,6 +159,10 @@ class Navigator:
             code, stays_in_level = self._dispatch(tokens)
         except (LanguageError, CommandFailed, OSError) as error:
             code, stays_in_level = self._report_error(error), False
+        except ValueError as error:
+            if not (refusal := describe_xml_refusal(error, tokens)):
+                raise
+            code, stays_in_level = self.session.error(refusal), False
         if not stays_in_level and not self.session.should_quit:
             code = self._return_to(original_path) or code
         return code

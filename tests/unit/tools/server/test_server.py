@@ -46,6 +46,8 @@ def echo(call: Invocation) -> int:
         return 0
     call.print(" ".join([call.name, *call.args]))
     call.print_error(call.cwd)
+    if "--bug" in call.args:
+        raise KeyError("a password")
     if "-p" in call.args:
         call.out.write(call.read_input().decode())
     if "--big" in call.args:
@@ -517,3 +519,9 @@ def test_too_long_a_line_for_a_process_of_its_own_is_run_by_the_caller(server_wi
     result = run(server_with_aside, "--long", "x" * 70_000)
     assert result.returncode != 3
     assert b"crm_node" in result.stderr
+
+
+def test_a_bug_in_a_command_is_reported_as_one(server: ToolServer) -> None:
+    result = run(server, "--bug")
+    assert (result.returncode, result.stdout) == (70, b"crm_node --bug\n")
+    assert b"crm_node: an internal error (KeyError)" in result.stderr and b"password" not in result.stderr

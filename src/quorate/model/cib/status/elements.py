@@ -7,16 +7,14 @@ from typing import cast
 
 from lxml import etree
 
-from quorate.model.text.patterns import lazy_pattern
+from quorate.model.text.xml_errors import NON_XML_CHARACTER
 
 from ..document import Element
-
-_NON_XML_CHARACTER = lazy_pattern("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 def xml_text(text: str) -> str:
     """Replace the characters that XML cannot hold with question marks. Agents and clients may send any characters."""
-    return _NON_XML_CHARACTER.sub("?", text)
+    return NON_XML_CHARACTER.sub("?", text)
 
 
 def compile_query(path: str) -> Callable[..., list[Element]]:

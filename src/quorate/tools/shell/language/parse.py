@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from lxml import etree
 
 from quorate.model.text.patterns import lazy_pattern
+from quorate.model.text.xml_errors import describe_xml_refusal
 
 from . import constraints, others, resources
 from .kinds import KIND_BY_KEYWORD, REFERENCE_TAGS, Element, ObjectKind
@@ -75,7 +76,7 @@ def parse(tokens: Sequence[str], context: ParseContext, *, nodes: Sequence[str] 
             return parse_xml(" ".join(tokens[1:]))
         return PARSER_BY_KEYWORD[keyword](cursor, context)
     except ValueError as error:  # raised by lxml for control characters and invalid names
-        raise LanguageError(f"{keyword}: {error}") from None
+        raise LanguageError(f"{keyword}: {describe_xml_refusal(error, tokens[1:]) or error}") from None
 
 
 def parsed_object_kind(tokens: Sequence[str], element: Element) -> ObjectKind:
