@@ -242,3 +242,8 @@ def test_oversized_input_is_refused(text: str, code: str) -> None:
     with pytest.raises(MigrationError) as refusal:
         conversion_of(text, BACKUP)
     assert has_message(str(refusal.value), code)
+
+
+def test_an_indentation_with_no_break_spaces_is_named_as_the_cause() -> None:
+    with pytest.raises(MigrationError, match=r":2: this line contains no-break space \(U\+00A0\)"):
+        conversion_of(PLAIN.replace("\n", "\n\u00a0\u00a0"), BACKUP)

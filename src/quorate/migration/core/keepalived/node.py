@@ -34,6 +34,10 @@ def interpret_node(tree: StatementTree, file: str, node: str, *peers: str) -> No
     try:
         configuration = _interpret_pieces(tree, file, node, peers, remarks)
     except MigrationError as error:
+        # An invisible character or a brace is named first, because the error may only follow from it.
+        if unseen := next((problem for problem in tree.problems if problem.message.code == "vrrp.unseen"), None):
+            problem = say("conversion.brace-first", mistake=unseen.message, error=error.localized_message)
+            raise error_at(SourceLine(unseen.file, unseen.line), problem) from None
         if mistake is None:
             raise
         raise blame_brace(mistake, error) from None
