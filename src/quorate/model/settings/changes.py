@@ -124,7 +124,12 @@ def remove_node(agreed: AgreedSettings, name: str, *, force: bool = False) -> Ag
         raise SettingsChangeError(say("changes.last-node", node=name))
     raw["nodes"] = [node for node in raw["nodes"] if node["name"] != name]
     arbiter_votes = {arbiter.name: arbiter.quorum_votes for arbiter in agreed.arbiters}
-    if force and sum(arbiter_votes.values()) >= sum(node.votes for node in agreed.nodes if node.name != name):
+    voting_arbiters = tuple(arbiter for arbiter, votes in arbiter_votes.items() if votes)
+    if voting_arbiters and sum(arbiter_votes.values()) >= sum(node.votes for node in agreed.nodes if node.name != name):
+        if not force:
+            raise SettingsChangeError(
+                say("changes.arbiters-first", node=name, arbiters=voting_arbiters, arbiter=voting_arbiters[0])
+            )
         raw["arbiters"] = [arbiter for arbiter in raw["arbiters"] if not arbiter_votes[arbiter["name"]]]
     raw["links"] = [link for link in raw["links"] if name not in link.get("devices", {})]
     for link in raw["links"]:

@@ -159,3 +159,10 @@ def test_a_lease_that_quorate_chose_grows_with_the_cluster(values, leases_ms):
         change.set_options(pair, {"token_ms": "3000"}),
     )
     assert [settings.arbiters[0].lease_ms for settings in results] == leases_ms
+
+
+def test_a_node_of_a_pair_goes_after_its_arbiter():
+    with_arbiter = change.add_arbiter(PAIR, "office", "lock", LOCK)
+    with pytest.raises(SettingsChangeError, match="first run `quorate arbiter remove office`"):
+        change.remove_node(with_arbiter, "n2")
+    assert len(change.remove_node(change.remove_arbiter(with_arbiter, "office"), "n2").nodes) == 1

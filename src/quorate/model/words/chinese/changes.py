@@ -17,6 +17,7 @@ SENTENCES: Mapping[str, str] = {
     "addresses-needed": "{node} 需要 {needed} 个地址，每条链路（{links:row}）一个，而给出了 {given} 个；请用逗号分隔",
     "address-taken": "{address} 是 {owner} 在链路 {link} 上的地址；请给 {node} 自己的地址",
     "last-node": "{node} 是最后一个节点；要结束集群，请运行 `quorate stop` 并删除其目录",
+    "arbiters-first": "去掉 {node} 后，节点的票数将不多于 {arbiters:listed}；请先运行 `quorate arbiter remove {arbiter}`",
     "only-link": "{link} 是唯一的链路：节点会失去联系；请先添加另一条",
     "say-what-of-link": "请说明要更改什么：quorate link change {link} NODE=ADDRESS ... 或 port=NUMBER",
     "say-what-of-arbiter": "请说明要更改什么：quorate arbiter change {arbiter} KEY=VALUE ...",

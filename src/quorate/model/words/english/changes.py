@@ -27,6 +27,10 @@ SENTENCES: Mapping[str, str] = {
     ),
     "address-taken": "{address} is the address of {owner} on link {link}; give {node} its own",
     "last-node": "{node} is the last node; to remove the cluster, run `quorate stop` and delete its directories",
+    "arbiters-first": (
+        "without {node}, the nodes would not have more votes than {arbiters:listed}; first run "
+        "`quorate arbiter remove {arbiter}`"
+    ),
     "only-link": "{link} is the only link: the nodes would lose each other; add another one first",
     # this and the next: the command names nothing to change
     "say-what-of-link": "specify what to change: quorate link change {link} NODE=ADDRESS ... or port=NUMBER",
