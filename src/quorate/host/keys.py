@@ -49,35 +49,33 @@ def remote_key_of(settings: Settings, node: str) -> remote_key.RemoteKey:
     return remote_key.derive_remote_key(cluster_keys(settings), settings.cluster, node)
 
 
-def read_private_file(path: Path, remedy_if_missing: LocalizedText = "") -> str:
-    """Return the text of a file that no other user may read. `remedy_if_missing` is shown if the file does not exist.
+def read_private_file(path: Path, remedy: LocalizedText = "") -> str:
+    """Return the text of a file that no other user may read. `remedy` says how to get one, if it is not the cluster's key.
 
     Raises authkey.AuthKeyError.
     """
-    location = str(path)
+    location, remedy = str(path), remedy or say("keys.copy-first")
     try:
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
-        raise authkey.AuthKeyError(
-            location, with_remedy(say("keys.no-file"), remedy_if_missing or say("keys.make-or-fetch"))
-        ) from None
+        raise authkey.AuthKeyError(location, with_remedy(say("keys.no-file"), remedy)) from None
     except OSError as error:
         problem = say("keys.unreadable", error=error.strerror or "")
         raise authkey.AuthKeyError(location, with_remedy(problem, say("keys.let-root-read"))) from None
     try:
-        _check_permissions(path, os.fstat(fd))
+        _check_permissions(path, os.fstat(fd), remedy)
         data = os.read(fd, authkey.FILE_BYTES_MAX + 1)
     finally:
         os.close(fd)
     if len(data) > authkey.FILE_BYTES_MAX or not data.isascii():
-        raise authkey.AuthKeyError(location, with_remedy(say("keys.no-key-file"), say("keys.make-or-copy")))
+        raise authkey.AuthKeyError(location, with_remedy(say("keys.no-key-file"), remedy))
     return data.decode("ascii")
 
 
-def _check_permissions(path: Path, status: os.stat_result) -> None:
+def _check_permissions(path: Path, status: os.stat_result, remedy: LocalizedText) -> None:
     location = str(path)
     if not stat.S_ISREG(status.st_mode):
-        raise authkey.AuthKeyError(location, with_remedy(say("keys.not-regular"), say("keys.make-key")))
+        raise authkey.AuthKeyError(location, with_remedy(say("keys.not-regular"), remedy))
     if status.st_uid not in (0, os.geteuid()):
         raise authkey.AuthKeyError(
             location, with_remedy(say("keys.of-other", owner=status.st_uid), say("keys.chown", file=location))

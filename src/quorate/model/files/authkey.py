@@ -82,7 +82,7 @@ def parse_key_file(text: str, source: str) -> tuple[AuthKey, ...]:
             raise AuthKeyError(location, with_remedy(say("keys.epoch-twice", epoch=key.epoch), say("keys.remove-one")))
         keys.append(key)
     if not keys:
-        raise AuthKeyError(source, with_remedy(say("keys.none"), say("keys.make")))
+        raise AuthKeyError(source, with_remedy(say("keys.none"), say("keys.copy-first")))
     if len(keys) > KEYS_MAX:
         raise AuthKeyError(
             source, with_remedy(say("keys.too-many", count=len(keys), most=KEYS_MAX), say("keys.remove-oldest"))

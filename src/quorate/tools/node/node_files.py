@@ -55,7 +55,7 @@ def read_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
-        raise authkey.AuthKeyError(str(path), with_remedy(say("keys.no-file"), say("keys.make-or-fetch"))) from None
+        raise authkey.AuthKeyError(str(path), with_remedy(say("keys.no-file"), say("keys.copy-first"))) from None
     except OSError as error:
         problem = with_remedy(say("keys.unread", error=error.strerror or ""), say("keys.be-root"))
         raise authkey.AuthKeyError(str(path), problem) from error

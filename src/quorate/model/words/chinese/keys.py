@@ -7,6 +7,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "no-file": "没有密钥文件",
     "make-or-fetch": "请用 `quorate keygen` 生成集群的密钥，或用 `quorate join` 获取",
+    "copy-first": "请从集群的另一个节点复制，权限为 0600；只有新集群才需要 `quorate keygen`",
     "make-this-remote": "在集群节点上，`quorate remote-key NAME` 可生成这台机器的密钥",
     "unread": "无法读取（{error}）",
     "be-root": "请以 root 身份运行，并更正它的权限",

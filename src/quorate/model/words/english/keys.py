@@ -14,6 +14,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "no-file": "there is no key file",
     "make-or-fetch": "make the cluster's with `quorate keygen`, or fetch it with `quorate join`",
+    "copy-first": "copy it from another node of the cluster, with mode 0600; only a new cluster needs `quorate keygen`",
     "make-this-remote": "on a cluster node, `quorate remote-key NAME` creates this machine's key",
     "unread": "cannot be read ({error})",
     "be-root": "run as root, or correct its permissions",
