@@ -28,6 +28,8 @@ from quorate.tools.node.node_files import is_manager_running, read_keys, require
 from quorate.tools.setup import corosync
 from quorate.tools.setup.check import examine_address
 
+from . import next_steps
+
 if TYPE_CHECKING:
     from quorate.model.cib import Cib
 
@@ -217,9 +219,7 @@ def _print_warnings(settings: Settings, first_cib: Cib | None) -> None:
 def _print_next_steps(settings: Settings, first_cib: Cib | None) -> None:
     if first_cib is not None:
         click.echo("Start this node before the others: only it has the virtual IP in its configuration.")
-    click.echo("Next, in this order:")
-    for number, step in enumerate(_next_steps(settings, starts_first=first_cib is not None), start=1):
-        click.echo(f"  {number}. {step}")
+    next_steps.print_steps(_next_steps(settings, starts_first=first_cib is not None))
 
 
 def _check_new_cluster(
@@ -289,18 +289,17 @@ def _nonlocal_address_warnings(settings: Settings) -> Iterator[str]:
                 yield f"link {link.name}: {in_words(problem.localized_message)}"
 
 
-def _next_steps(settings: Settings, *, starts_first: bool) -> Iterator[str]:
+def _next_steps(settings: Settings, *, starts_first: bool) -> Iterator[next_steps.Step]:
     if settings.engine == "heartbeat" and not is_present(Path(settings.key_file)):
-        yield "quorate keygen      on this node: the cluster's key"
+        yield next_steps.KEYGEN
     if starts_first and len(settings.nodes) > 2:  # The others are a majority, whose empty CIB would win.
-        yield f"{start_command():<18}  on this node, before the others join"
+        yield start_command(), "on this node, before the others join"
     if len(settings.nodes) > 1:
         if settings.engine == "heartbeat" and any(not isinstance(link, SerialLink) for link in settings.links):
-            yield "quorate invite      on this node: prints the command with which the other nodes fetch this file and the key"
+            yield next_steps.INVITE
         else:
-            yield "copy this file (and the key) to the other nodes, and change `node = ...` there"
-    yield "quorate doctor      on each node: shows what is missing for safe operation"
-    yield f"{start_command():<18}  on each node; then `quorate doctor` again: fencing is configured in the running cluster"
+            yield "copy this file (and the key)", "to the other nodes, and change `node = ...` there"
+    yield from next_steps.starting_steps()
 
 
 def format_initial_config(

@@ -45,6 +45,8 @@ from quorate.tools.node.node_files import (
     write_atomically,
 )
 
+from . import next_steps
+
 _CODE_LINE_CHARS_MAX = 1000  # characters of standard input
 
 
@@ -457,9 +459,7 @@ def join(
         click.echo(f"keepalived serves the addresses until you run this on all nodes: {command_of('switch')}")
     if start:
         return _start(plan.settings)
-    click.echo("Next, in this order:")
-    for number, step in enumerate(_next_steps(plan), start=1):
-        click.echo(f"  {number}. {step}")
+    next_steps.print_steps(_next_steps(plan))
     return Exit.OK
 
 
@@ -506,12 +506,17 @@ def _prompt_for_code() -> str:
     return code
 
 
-def _next_steps(plan: JoinPlan) -> Iterator[str]:
+def _next_steps(plan: JoinPlan) -> Iterator[next_steps.Step]:
     state_dir = plan.settings.state_dir
     if plan.replaced_settings is not None and os.path.isdir(state_dir) and os.listdir(state_dir):
-        yield f"mv {state_dir} {state_dir}.old      the state from cluster {plan.replaced_settings.cluster} must not be reused"
-    yield "quorate check       what this machine still lacks"
-    if not plan.awaits_switch or not has_systemd():
-        yield start_command()
-    if plan.awaits_switch:
-        yield f"{command_of('switch')}      here and on all other nodes"
+        yield (
+            f"mv {state_dir} {state_dir}.old",
+            f"the state from cluster {plan.replaced_settings.cluster} must not be reused",
+        )
+    if not plan.awaits_switch:
+        yield from next_steps.starting_steps()
+        return
+    yield "quorate check", "what this machine still lacks"
+    if not has_systemd():
+        yield start_command(), "on this node"
+    yield command_of("switch"), "here and on all other nodes"

@@ -48,7 +48,7 @@ def _self_fencing_candidate(cib: Cib, settings: Settings) -> RemedyCandidate:
     )
     means = "watchdogs"
     if len(settings.nodes) == 2 and not any(arbiter.quorum_votes for arbiter in settings.arbiters):
-        options = {"url": f"https://{UNUSED_NETWORK_PREFIX}.1:5480", "token_file": "/etc/quorate/lock-token"}
+        options = {"url": f"https://{UNUSED_NETWORK_PREFIX}.1:5480", "token_file": "/etc/quorate/arbiter.token"}
         changed = msgspec.structs.replace(
             changed,
             arbiters=(*settings.arbiters, Arbiter(name="lock-service", kind="lock", options=options)),

@@ -14,7 +14,7 @@ from .findings import as_sentence
 SET_TWO_NODE_COMMAND = "quorate set two_node=true"
 ADD_LOCK_ARBITER_COMMAND = (
     "quorate arbiter add office lock url=https://HOST:5480 server_ca=/etc/quorate/arbiter.crt "
-    "token_file=/etc/quorate/lock-token"
+    "token_file=/etc/quorate/arbiter.token"
 )
 LOCK_ARBITER_EXAMPLE_LINES = (
     "[[arbiters]]",
@@ -23,7 +23,7 @@ LOCK_ARBITER_EXAMPLE_LINES = (
     "[arbiters.options]",
     'url = "https://HOST:5480"',
     'server_ca = "/etc/quorate/arbiter.crt"',
-    'token_file = "/etc/quorate/lock-token"',
+    'token_file = "/etc/quorate/arbiter.token"',
 )
 
 

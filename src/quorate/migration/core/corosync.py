@@ -33,7 +33,7 @@ _QUORUM_DEVICE_TEMPLATE = """
 # kind = "lock"
 # [arbiters.options]
 # url = "https://{host}:5480"
-# token_file = "/etc/quorate/lock-token"
+# token_file = "/etc/quorate/arbiter.token"
 """
 
 

@@ -130,7 +130,8 @@ def _write_summary(status: ClusterStatus, writer: ListWriter) -> None:
     options, summary = status.options, summarize_cluster(status)
     writer.begin_section("Cluster Summary")
     if options.has_section("stack"):
-        running_text = " (Pacemaker is running)" if summary.pacemaker_running else ""
+        program = "Pacemaker" if options.is_for_script else "quorate"  # Scripts may look for Pacemaker's words.
+        running_text = f" ({program} is running)" if summary.pacemaker_running else ""
         writer.add_item(f"Stack: {summary.stack}{running_text}")
     if summary.dc is None:  # never hidden
         writer.add_item("Current DC: NONE")

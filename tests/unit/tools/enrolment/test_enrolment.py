@@ -621,7 +621,7 @@ def test_a_second_node_by_two_commands(tmp_path: Path) -> None:
         with quorate(new, *typed, *places) as joining:
             output, _ = joining.communicate(timeout=PATIENCE)
         assert (
-            joining.returncode == 0 and "written for node n2 of cluster web" in output and "quorate check" in output
+            joining.returncode == 0 and "written for node n2 of cluster web" in output and "quorate doctor" in output
         ), output
         assert output.count("every user of this machine can see a code in a command line") == 1
         invite_output, _ = inviting.communicate(timeout=PATIENCE)

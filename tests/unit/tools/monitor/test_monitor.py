@@ -317,8 +317,9 @@ def test_banners_are_at_the_top_and_fencing_at_the_end(tmp_path: Path) -> None:
         manager.fences = (fence(1, "success"), fence(2, "failed"), fence(3, "pending"), fence(4, "success"))
         out = run(tmp_path, "-1V")
         assert out.startswith(
-            "!! FENCING IS DISABLED\n!! no arbiter\n\nCluster Summary:\n  * Stack: corosync (Pacemaker is running)\n"
+            "!! FENCING IS DISABLED\n!! no arbiter\n\nCluster Summary:\n  * Stack: corosync (quorate is running)\n"
         )
+        assert "  * Stack: corosync (Pacemaker is running)\n" in run(tmp_path, "-1")
         assert (
             f"Failed Fencing Actions:\n  * reboot of node2 by node1 for controller@node1 failed (no power) at "
             f"{formatting.format_iso_time(NOW + 2)}"
