@@ -14,6 +14,7 @@ import msgspec
 
 from quorate.model.store import won
 from quorate.model.store.won import INDEX_ATTRIBUTE, PUBLISHED_VALUE
+from quorate.store.core.leaders import outlasts_store
 from quorate.store.core.machine import Store
 from quorate.store.core.table import may_delete
 
@@ -47,6 +48,8 @@ def local_holdings(store: Store, reported_keys: Iterable[bytes] = ()) -> tuple[w
         if store.is_readable
         else (won.WonKeysReport(), _keys_still_held(store, reported_keys) if reason in _DISK_REASONS else [])
     )
+    if store.is_readable and any(outlasts_store(table, key) for key in keys):
+        holdings = msgspec.structs.replace(holdings, outlasts_store=True)
     return (
         msgspec.structs.replace(holdings, closed_reason=reason, other_node=store.peer_name)
         if reason in won.PERSISTENT_REASONS

@@ -325,3 +325,14 @@ def test_a_failed_prediction_does_not_prevent_a_forced_stop(
     assert run(manager, "crm", "-F", "configure", "primitive", "power", "stonith:fence_sim")[0] == 0
     err = run(manager, "crm", "node", "fence", "node2")[2]
     assert has_message(err, "prediction.failed") and "crm -F node fence node2" in err
+
+
+def test_a_primary_that_outlasts_the_store_is_not_said_to_fail_over(
+    manager: Manager, capsys: pytest.CaptureFixture[str]
+) -> None:
+    manager.won = (("node2", WonKeysReport(won_keys=1, outlasts_store=True)),)
+    assert stop.callback is not None
+    assert stop.callback(config=None, node="node2", timeout_s=9, force=True) == 0
+    err = capsys.readouterr().err
+    assert has_message(err, "store.primary-is-kept", node="node2")
+    assert not has_message(err, "store.primary-is-demoted") and not has_message(err, "prediction.primary-lost")

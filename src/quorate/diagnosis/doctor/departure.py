@@ -50,6 +50,7 @@ class DepartureImpact(msgspec.Struct, frozen=True, kw_only=True):
     # Leaving nodes that hold a leader key in quorate's key-value store. A database primary that loses its key is
     # demoted.
     demoted_primaries: tuple[str, ...] = ()
+    kept_primaries: tuple[str, ...] = ()  # those of them whose primary keeps running instead, and is not replaced
     prediction: Prediction = Prediction()  # what these fields summarize
     failure: Sentence | None = None  # why nothing could be predicted
 
@@ -87,7 +88,13 @@ class DepartureImpact(msgspec.Struct, frozen=True, kw_only=True):
             for loss in (
                 quorum_message,
                 stop_message,
-                *(say("store.primary-is-demoted", node=name) for name in self.demoted_primaries),
+                *(
+                    say(
+                        "store.primary-is-kept" if name in self.kept_primaries else "store.primary-is-demoted",
+                        node=name,
+                    )
+                    for name in self.demoted_primaries
+                ),
             )
             if loss
         ]
@@ -119,13 +126,15 @@ def impact_of_leaving(
         return DepartureImpact(
             remaining_members=len(remaining_nodes), total_nodes=len(status.nodes), failure=format_failure(error)
         )
+    keys = [key for key in leader_keys(state) if key.node in leaving]
     return DepartureImpact(
         remaining_members=len(remaining_nodes),
         total_nodes=len(status.nodes),
         loses_quorum=prediction.loses_quorum and not options_at(cib, now).maintenance_mode,
         needed_arbiters=prediction.needed_arbiters,
         lost_services=lost_services_of(prediction, cib, now),
-        demoted_primaries=tuple(dict.fromkeys(key.node for key in leader_keys(state) if key.node in leaving)),
+        demoted_primaries=tuple(dict.fromkeys(key.node for key in keys)),
+        kept_primaries=tuple(key.node for key in keys if key.outlasts_store),
         prediction=prediction,
     )
 

@@ -29,6 +29,7 @@ class LeaderKey(msgspec.Struct, frozen=True, kw_only=True):
     node: str  # the holder
     successor: str  # the store's other node if it is online and its store is open, or else ""
     is_successor_known: bool = True  # False if nothing says which of several nodes is the store's other one
+    outlasts_store: bool = False  # The primary stays if only quorate stops on its node, as in Patroni's failsafe mode.
 
 
 def leader_keys(state: LiveState) -> tuple[LeaderKey, ...]:
@@ -124,12 +125,14 @@ def _leader_key(state: LiveState, attribute: str, holder: str, reports: dict[str
     members = [name for name in status.node_names(state.cib) if name not in remote_nodes]
     store_nodes = state.settings.store.nodes if state.settings is not None else ()
     other_nodes = [name for name in (store_nodes if holder in store_nodes else members) if name != holder]
+    outlasts_store = holder in reports and reports[holder].outlasts_store
+    key = LeaderKey(attribute=attribute, node=holder, successor="", outlasts_store=outlasts_store)
     if len(other_nodes) != 1:
-        return LeaderKey(attribute=attribute, node=holder, successor="", is_successor_known=not other_nodes)
+        return msgspec.structs.replace(key, is_successor_known=not other_nodes)
     (node,) = other_nodes
     is_closed = node in reports and bool(reports[node].closed_reason)
     can_take_over = _is_online(state, node) and not is_closed
-    return LeaderKey(attribute=attribute, node=holder, successor=node if can_take_over else "")
+    return msgspec.structs.replace(key, successor=node) if can_take_over else key
 
 
 def _is_online(state: LiveState, node: str) -> bool:

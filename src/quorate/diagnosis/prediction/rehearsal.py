@@ -178,13 +178,17 @@ class Rehearsal:
             can_take_over = (
                 key.node in self.down_nodes and self.has_quorum and key.successor not in gone_nodes | self.leaving_nodes
             )
-            self.holders[key] = key.successor if can_take_over else ""
+            self.holders[key] = key.successor if can_take_over and not self.keeps_primary(key) else ""
             if key.attribute and holder != self.holders[key]:
                 if holder:
                     status.set_attribute(self.cib, holder, key.attribute, None)
                 if self.holders[key]:
                     status.set_attribute(self.cib, self.holders[key], key.attribute, won.PUBLISHED_VALUE)
         return before != (self.has_quorum, self.holders)
+
+    def keeps_primary(self, key: LeaderKey) -> bool:
+        """Return whether the key's primary goes on running outside the cluster, so that no other is elected."""
+        return key.outlasts_store and key.node in self.leaving_nodes and key.node not in self.fenced_nodes
 
 
 class _Executor:

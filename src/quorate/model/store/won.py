@@ -22,6 +22,7 @@ INDEX_ATTRIBUTE = "#store-shown"
 DISABLED = "disabled"
 COUNT_MAX = 1000
 _NAME_CHARACTERS_MAX = 255
+_OUTLASTS_STORE = "outlasts"  # in the place of a reason for being closed, where earlier releases ignore it
 # The reasons for being closed that persist until an operator acts. They are codes in the message table `store`.
 PERSISTENT_REASONS = (
     "may-be-old",  # the other node may have newer data
@@ -48,10 +49,13 @@ class WonKeysReport(msgspec.Struct, frozen=True):
     # The node attributes that stand for the won keys. The manager adds them from `INDEX_ATTRIBUTE` for a status reply.
     # None from a release that does not.
     attributes: tuple[str, ...] | None = None
+    # A primary here keeps running if the store stops, so that no other is elected. False from a release that cannot tell.
+    outlasts_store: bool = False
 
 
 def format_attribute(report: WonKeysReport) -> str:
-    return f"{report.won_keys},{report.claims},{report.closed_reason},{report.other_node}"
+    state = report.closed_reason or (_OUTLASTS_STORE if report.outlasts_store else "")
+    return f"{report.won_keys},{report.claims},{state},{report.other_node}"
 
 
 def with_attributes(report: WonKeysReport, index_text: str | None) -> WonKeysReport:
@@ -65,6 +69,7 @@ def parse_attribute(text: str | None) -> WonKeysReport:
     if len(parts) != 4 or not all(part.isascii() and part.isdecimal() and len(part) < 6 for part in parts[:2]):
         return WonKeysReport()
     keys, claims = (min(int(part), COUNT_MAX) for part in parts[:2])
+    closed_reason = parts[2] if parts[2] in PERSISTENT_REASONS else ""
     return WonKeysReport(
-        keys, claims, parts[2] if parts[2] in PERSISTENT_REASONS else "", parts[3][:_NAME_CHARACTERS_MAX]
+        keys, claims, closed_reason, parts[3][:_NAME_CHARACTERS_MAX], outlasts_store=parts[2] == _OUTLASTS_STORE
     )

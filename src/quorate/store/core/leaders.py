@@ -92,11 +92,19 @@ class PeerPrimary(msgspec.Struct, frozen=True, kw_only=True):
 
 def leader_keys(table: KeyTable, lease_id: int) -> list[bytes]:
     """Return the leader keys of Patroni clusters that have this lease."""
-    return sorted(
-        key
-        for key in table.keys_of_lease(lease_id)
-        if key.endswith(b"/" + _LEADER) and key.removesuffix(_LEADER) + b"initialize" in table.rows
-    )
+    return sorted(key for key in table.keys_of_lease(lease_id) if _is_leader_key(table, key))
+
+
+def outlasts_store(table: KeyTable, key: bytes) -> bool:
+    """Return whether this is the leader key of a Patroni that keeps its primary when it cannot reach the store."""
+    if not _is_leader_key(table, key):
+        return False
+    config = _read(table, key.removesuffix(_LEADER) + b"config", _Config)
+    return bool(config.pause) or _is_on(config.failsafe_mode)
+
+
+def _is_leader_key(table: KeyTable, key: bytes) -> bool:
+    return key.endswith(b"/" + _LEADER) and key.removesuffix(_LEADER) + b"initialize" in table.rows
 
 
 def may_expire(replica: Replica, lease_id: int) -> bool:

@@ -121,3 +121,12 @@ def test_only_a_timer_gives_durations_and_the_state_is_not_changed() -> None:
     assert [service.outage_ms for service in predict(state, STOP_N1).services] == [None]
     assert [service.outage_ms for service in predict(state, STOP_N1, time_all).services] == [7]
     assert state.cib.serialize() == xml
+
+
+def test_a_primary_that_outlasts_the_store_is_replaced_only_if_its_node_is_off() -> None:
+    state = with_primary()
+    assert state.status is not None
+    reports = tuple((node, replace(report, outlasts_store=True)) for node, report in state.status.leader_keys_by_node)
+    state = replace(state, status=replace(state.status, leader_keys_by_node=reports))
+    assert fates(state, STOP_N1) == {"app": (Fate.STOPS, ())}
+    assert fates(state, NodeFails(node="n1")) == {"app": (Fate.MOVES, ("n2",))}

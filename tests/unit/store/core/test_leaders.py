@@ -5,8 +5,11 @@ from __future__ import annotations
 import pytest
 
 from quorate.model.store import requests as rq
+from quorate.model.store import won
+from quorate.model.store.entries import Compare, Delete, Put, Transaction
 from quorate.store.core import events as ev
 from quorate.store.core import leaders
+from quorate.store.holdings import local_holdings
 
 from .pair import Pair
 from .patroni_keys import LEADER, TTL_SECONDS, has_leader, patroni_pair, put
@@ -131,3 +134,20 @@ def test_a_leaving_node_ends_the_primary_only_if_patroni_is_late() -> None:
     assert reasons(pair, is_leaving=True) == ["working"]
     pair.wait(1)
     assert reasons(pair, is_leaving=True) == [""]
+
+
+@pytest.mark.parametrize(
+    ("config", "outlasts"),
+    [({"failsafe_mode": "off"}, False), ({"failsafe_mode": True}, True), ({"pause": True}, True)],
+)
+def test_the_managers_learn_whether_the_primary_outlasts_the_store(config: dict[str, object], outlasts: bool) -> None:
+    pair, lease = patroni_pair({"config": config})
+    for transaction in (
+        Transaction((), (Delete(LEADER),)),
+        Transaction((Compare(LEADER, "created", 0),), (Put(LEADER, b"n1", lease),)),
+    ):
+        assert pair.await_reply(pair.ask("n1", rq.TransactionRequest(transaction))).succeeded
+    holdings = local_holdings(pair.stores["n1"])
+    assert holdings is not None
+    report = won.parse_attribute(won.format_attribute(holdings[0]))
+    assert (report.won_keys, report.closed_reason, report.outlasts_store) == (1, "", outlasts)

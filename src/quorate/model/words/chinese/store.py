@@ -87,6 +87,8 @@ SENTENCES: Mapping[str, str] = {
     "other-program": "本节点的端口 {port} 属于另一个程序：请结束该程序，或为 `listen` 选择其他端口",
     "no-answer": "存储在端口 {port} 上没有应答 Patroni:{error}。参见本节点的日志",
     "scope-in-use": "存储中已有 scope 为 {scope} 的数据库集群。另一个数据库需要使用其他 scope",
+    "primary-is-kept": "{node} 上的主实例继续运行，不会选出新的主实例，因为 Patroni 已暂停或启用了 failsafe_mode"
+    "（请先用 patronictl switchover 迁移它）",
     "primary-is-demoted": "{node} 通过存储持有的主实例将结束（对于 Patroni：用 patronictl switchover 迁移它，"
     "或用 patronictl pause 保留它）",
     "not-now": "本节点的存储没有应答;参见 `quorate store status`",

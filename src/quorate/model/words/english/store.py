@@ -159,6 +159,10 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-answer": "the store does not answer Patroni on port {port}: {error}. See the log of this node",
     "scope-in-use": "the store has a database cluster with the scope {scope}. Another database needs another scope",
+    "primary-is-kept": (
+        "the primary on {node} keeps running and none is elected, because Patroni is paused or has failsafe_mode "
+        "(move it first with patronictl switchover)"
+    ),
     "primary-is-demoted": (  # here {node} is the primary's node
         "the primary on {node}, elected through the store, is demoted (for Patroni: move it with patronictl "
         "switchover, or keep it with patronictl pause)"
