@@ -551,9 +551,20 @@ def test_undecodable_input_is_refused_with_the_cause(shell: Shell) -> None:
         assert done.code == 1 and cause in done.err and done.text == CIB
 
 
-def test_a_comment_in_another_encoding_is_no_obstacle(shell: Shell) -> None:
-    (shell.directory / "f").write_bytes("# Köln\nprimitive x Dummy\n".encode("latin-1"))
-    assert (
-        "# K?ln\nprimitive x Dummy"
-        in shell.run("configure", "load", "update", "f").out + shell.run("configure", "show", "x").out
-    )
+@pytest.mark.parametrize(
+    ("comment", "shown", "warning"),
+    [
+        ("# Köln".encode("latin-1"), "# K\\xf6ln\n", 'line 2: a comment is stored as "# K\\xf6ln"'),
+        (b"# \x1b[1mbold", "# \\x1b[1mbold\n", "line 2: a comment is stored as"),
+        (b"# needs --force", "", 'line 2: the comment "# needs --force" is left out'),
+        ("# Köln".encode(), "# Köln\n", ""),
+        (b"# -----", "", ""),
+        (b"# - web -", "# - web -\n", ""),
+        ("# 数据\u3000库".encode(), "# 数据\u3000库\n", ""),
+    ],
+)
+def test_no_word_of_a_comment_is_lost_silently(shell: Shell, comment: bytes, shown: str, warning: str) -> None:
+    (shell.directory / "f").write_bytes(comment + b"\nprimitive x Dummy\n")
+    done = shell.run("configure", "load", "update", "f")
+    assert done.code == 0 and warning in done.err and ("comment" in done.err) == bool(warning)
+    assert shell.run("configure", "show", "x").out.startswith(f"{shown}primitive x Dummy")

@@ -19,6 +19,7 @@ from quorate.model.text.escaping import escape_one_line, escape_xml
 from quorate.model.values import parse_digits
 
 from . import render_sets
+from .comments import comment_text
 from .kinds import RESOURCE_TAGS, ConfigObject, Element, members
 from .lexer import LanguageError, logical_lines, quote_if_needed, quote_value, split_line
 from .others import ACL_SHORTCUTS
@@ -45,7 +46,7 @@ def render(obj: ConfigObject, options: RenderOptions, *, single_line: bool = Fal
     comments = [
         line.strip()
         for comment in obj.element.iterchildren(etree.Comment)
-        for line in (comment.text or "").splitlines()
+        for line in comment_text(comment.text or "").splitlines()
     ]
     return "\n".join(
         [*(escape_one_line(line if line.startswith("#") else f"# {line}") for line in comments if line), text]

@@ -26,10 +26,12 @@ from ...failure import CommandFailed, Exit
 from .. import advice, completions, failover_time
 from ..default_stickiness import keep_initial_stickiness, prefer_own_stickiness
 from ..inheritance import CONSTRAINT_KEYWORDS, list_memberships, pass_to_leavers
+from ..language.comments import storable_comments
 from ..language.kinds import (
     CONTAINER_TAGS,
     KIND_BY_KEYWORD,
     RESOURCE_TAGS,
+    ConfigObject,
     Element,
     ObjectKind,
     id_of,
@@ -177,6 +179,11 @@ def defined_object_keys(lines: list[LoadedLine]) -> set[tuple[str, str]]:
     return keys
 
 
+def _stage_line(session: Session, line: LoadedLine, *, never_merge: bool) -> tuple[ConfigObject, list[str]]:
+    comments = storable_comments(line.comments, lambda text: session.warn_stderr(f"line {line.number}: {text}"))
+    return session.staged.create_or_replace(line.tokens, comments, line=line.number, never_merge=never_merge)
+
+
 def stage_lines(session: Session, lines: list[LoadedLine], *, never_merge: bool) -> None:
     """Stage the object of each line, and print any advice with its line number.
 
@@ -187,7 +194,7 @@ def stage_lines(session: Session, lines: list[LoadedLine], *, never_merge: bool)
         for text in advice.deprecation_notes(line.tokens):
             session.note(f"line {line.number}: {text}")
         try:
-            obj, notes = staged.create_or_replace(line.tokens, line.comments, line=line.number, never_merge=never_merge)
+            obj, notes = _stage_line(session, line, never_merge=never_merge)
             _check_constraint_resources(session, line.keyword, obj.element)
         except LanguageError as error:
             raise LanguageError(f"line {line.number}: {error}") from None
@@ -350,7 +357,7 @@ def _replace_nodes(session: Session, lines: list[LoadedLine]) -> None:
     """
     for line in lines:
         if line.keyword == "node" and line.tokens[0] != "xml":
-            session.staged.create_or_replace(line.tokens, line.comments, line=line.number, never_merge=True)
+            _stage_line(session, line, never_merge=True)
 
 
 def _load(session: Session, args: list[str]) -> int:
