@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
+from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.core.effects import ManagerOutput
 from quorate.core.incidents import bounds, cluster_state, hindsight, merging, notices, restarts
 from quorate.core.incidents.entries import is_operator_request
@@ -84,8 +85,9 @@ class IncidentKeeper(ManagerPart):
     TIMERS = (SAVE_TIMER,)
     OPTIONAL = "incidents"
 
-    def __init__(self, cluster: ClusterWithLog[ReplicaForIncidents]) -> None:
+    def __init__(self, cluster: ClusterWithLog[ReplicaForIncidents], carrier: CarrierView) -> None:
         self._cluster = cluster
+        self._carrier = carrier
         self._reader = LiveFactReader(cluster)
         self._record = IncidentRecord(self._reader.configuration, StoredRecord())
         self.is_kept = False  # A driver can run the manager without a record.
@@ -124,7 +126,7 @@ class IncidentKeeper(ManagerPart):
                 outputs += self._send_share(at, may_be_large=False)
             case group.ViewChanged():
                 self._view_began_at, self._exchange = now, None
-                for fact in reader.list_losses(event, now):
+                for fact in reader.list_losses(event, self._carrier, now):
                     self._add(fact, f"{self._view_origin} ended")  # Both sides of a split arrive at the same id.
             case group.EngineDied():
                 reader.lose_sight(now)
@@ -148,6 +150,9 @@ class IncidentKeeper(ManagerPart):
             return None
         at = now + self._reader.offset_ns
         incidents = [*self._list_with_restart(at), *self._record.list_slow_starts(at)]
+        situation = self._cluster.situation
+        if len(situation.online) == 1 or not situation.rights.quorate:
+            incidents = list(map(hindsight.mark_doubts, incidents))
         if is_complete:
             return tuple(incidents)
         latest = select_incident([incident for incident in incidents if not incident.is_ongoing], None)
@@ -185,7 +190,7 @@ class IncidentKeeper(ManagerPart):
                 case fx.RunAlert():
                     effect = self._annotate_alert(effect, at)
                 case fx.StopNode(mode="left"):
-                    stored = replace(self._export(at), running=())  # What stops from now on has not failed.
+                    stored = restarts.note_departure(self._export(at), self._cluster.state, self._cluster.node)
                     annotated.append(fx.SaveIncidents(incidents=encode_record(stored)))
             annotated.append(effect)
         return annotated
@@ -221,12 +226,16 @@ class IncidentKeeper(ManagerPart):
         stored = loaded or StoredRecord()
         alive_at = min(at, max(stored.at, event.last_alive_at) or at)
         self._reader.lose_sight(alive_at - self._reader.offset_ns)
+        if stored.has_left and stored.boot_id == event.boot_id:  # The probes tell what still runs.
+            stored = replace(stored, running=())
         if stored.boot_id != event.boot_id or not stored.running:
-            boot = FormerBoot(epoch=stored.epoch, alive_at=alive_at, restarted_at=at, running=stored.running)
-            stored = replace(stored, running=(), former_boot=stored.former_boot or boot)
+            boot = FormerBoot(
+                epoch=stored.epoch, alive_at=alive_at, restarted_at=at, running=stored.running, has_left=stored.has_left
+            )
+            stored = replace(stored, running=(), has_left=False, former_boot=stored.former_boot or boot)
         self._epoch, self._is_new = stored.epoch, loaded is None
         self._former_boot_id = "" if stored.boot_id == event.boot_id else stored.boot_id
-        self._resume(replace(stored, at=at))
+        self._resume(replace(hindsight.note_reset(stored) if self._former_boot_id else stored, at=at))
         return [fx.Report(severity="warning", code="incidents-unreadable", fields={})] if data and not loaded else []
 
     def _resume(self, stored: StoredRecord) -> None:

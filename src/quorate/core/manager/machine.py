@@ -175,7 +175,7 @@ class Manager:
         self.members = NodeElementUpkeep(cluster)  # adds missing members to the CIB's `nodes` section
         self.updating = RollingUpdateCoordinator(cluster, self.controller)  # rolling updates
         self.losses = NodeLossHistory(cluster, arbitration)  # the history of node losses
-        self.incidents = IncidentKeeper(cluster)
+        self.incidents = IncidentKeeper(cluster, self.fencer.carrier)
         tickets = TicketCommands(cluster)
         self.restart_facts = RestartFacts(  # what the next manager in this boot must know
             cluster,
@@ -300,6 +300,9 @@ class Manager:
             now, has_lost_node=bool(self.arbitration_inputs.arbitration.partition.facts.lost_nodes)
         ):
             self._apply_effective_token()
+        view = self._cluster.situation.view
+        is_alone = view is not None and len(view.nodes) == 1
+        self._cluster.dead_ports = self.fencer.carrier.list_dead_ports(now) if is_alone else ()
         discovery_count = self.executor.discovery_count
         self._on_driver_event(event, now)
         if self._is_routine(event, discovery_count):
