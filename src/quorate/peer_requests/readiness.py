@@ -39,7 +39,7 @@ from quorate.model.agents.programs import NoSuchAgent
 from quorate.model.cib import Cib
 from quorate.model.masking.agent_output import collect_secrets
 from quorate.model.messages import protocol
-from quorate.model.readiness import Candidate, CouldStart, Look, Readiness, decode_readiness
+from quorate.model.readiness import Candidate, CouldStart, Look, PrimitiveReport, Readiness, decode_readiness
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
@@ -118,19 +118,18 @@ def could_start(
     answer = _run_check(
         msgspec.structs.replace(common_plan, candidates=candidates, with_agents=request.with_agents), settings.run_dir
     )
-    return answer if request.knows_digests else _with_old_sender_note(answer)
-
-
-def _with_old_sender_note(answer: Readiness) -> Readiness:
-    """Keep a node of release 0.5.0 from taking files for equal whose digests it does not look at."""
-    note = in_words(say("readiness.old-sender"))  # That release does not know the code.
-    reports = {
-        name: msgspec.structs.replace(report, not_inspected=(*report.not_inspected, note))
-        if any(fact.kind == "digest" for fact in report.facts)
-        else report
-        for name, report in answer.services.items()
-    }
+    if request.knows_digests:
+        return answer
+    reports = {name: _for_old_sender(report) for name, report in answer.services.items()}
     return msgspec.structs.replace(answer, services=reports)
+
+
+def _for_old_sender(report: PrimitiveReport) -> PrimitiveReport:
+    """Keep a node of release 0.5.0 from taking files for equal whose digests it ignores. It knows only the older codes."""
+    has_digests = any(fact.kind == "digest" for fact in report.facts)
+    messages = (*report.not_inspected, *((say("readiness.old-sender"),) if has_digests else ()))
+    texts = (text if isinstance(text, str) or text.code.startswith("drill.") else in_words(text) for text in messages)
+    return msgspec.structs.replace(report, not_inspected=tuple(texts))
 
 
 def _describe_primitive(

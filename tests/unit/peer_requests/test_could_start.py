@@ -87,6 +87,12 @@ def test_a_node_reports_its_facts(worker: PeerRequestExecutor) -> None:
     assert {fact.name: fact.value for fact in services["gone"].facts if fact.kind == "agent"} == {"ocf:NoSuchAgent": ""}
 
 
+def test_a_sender_that_ignores_digests_is_told_in_plain_text(worker: PeerRequestExecutor) -> None:
+    answer = worker.execute_request(CouldStart(services=("goods",), salt=b"salt", with_agents=False))
+    (text,) = decode_readiness(answer.data).services["goods"].not_inspected
+    assert isinstance(text, str) and "were not compared" in text
+
+
 def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
     worker: PeerRequestExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -187,7 +187,7 @@ def _check_trees(comparison: ComparedService) -> Problems:
                     "readiness.other-files",
                     paths=other_paths[:_NAMED_FILES_MAX],
                     count=len(other_paths),
-                    directory=fact.name,
+                    path=fact.name,
                     reference=comparison.reference,
                 ),
             )

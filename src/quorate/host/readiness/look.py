@@ -256,7 +256,8 @@ def _test_results(
     created_directories: Sequence[str],
 ) -> Iterator[ReadinessFact | LocalizedText]:
     libraries: list[str] = []
-    yield from sandboxed_tests.library_facts(request, candidate, programs, libraries)
+    user = units[0].command.user if units and units[0].command.user in units[0].accounts else ""
+    yield from sandboxed_tests.library_facts(request, candidate, programs, libraries, user)
     if candidate.standard == "ocf" and candidate.program:
         yield from sandboxed_tests.validation_facts(request, candidate, path_finder, (*programs, *libraries))
     places = [path for path, is_mounted in request.disks.items() if not is_mounted]

@@ -170,7 +170,7 @@ _ELF_MAGIC = b"\x7fELF"
 
 
 def library_facts(
-    request: Look, candidate: Candidate, programs: Iterable[str], libraries: list[str]
+    request: Look, candidate: Candidate, programs: Iterable[str], libraries: list[str], unit_user: str = ""
 ) -> Iterator[ReadinessFact | LocalizedText]:
     """Yield the libraries that the programs lack, and add those that they load to `libraries`. Also yield a message for
     each skipped check.
@@ -178,13 +178,14 @@ def library_facts(
     ldd(1) may execute code from the program and loads its libraries. It therefore runs without root privileges whenever
     that is enough.
     """
-    sandbox = Sandbox(user=service_user(candidate) or "nobody", held_mounts=tuple(request.disks))
+    user = unit_user or service_user(candidate)
+    sandbox = Sandbox(user=user or "nobody", held_mounts=tuple(request.disks))
     for program in filter(_is_elf, programs):
         try:
             ldd_output = run(["ldd", program], loads=(program,), sandbox=sandbox).out
             # A failure may only mean that the unprivileged user cannot read the program or a library.
-            if _MISSING_LIBRARY.search(ldd_output) or not _FOUND_LIBRARY.search(ldd_output):
-                ldd_output = _ldd_as_root(candidate, sandbox, program, ldd_output)
+            if not user and (_MISSING_LIBRARY.search(ldd_output) or not _FOUND_LIBRARY.search(ldd_output)):
+                ldd_output = _ldd_as_root(sandbox, program, ldd_output)
         except NotChecked as refusal:
             yield refusal.reason
             continue
@@ -192,10 +193,8 @@ def library_facts(
         yield from (ReadinessFact("library", name, "missing", program) for name in _MISSING_LIBRARY.findall(ldd_output))
 
 
-def _ldd_as_root(candidate: Candidate, sandbox: Sandbox, program: str, previous_output: str) -> str:
-    """Run ldd again as root if the service runs as root. Otherwise return the previous output."""
-    if service_user(candidate):
-        return previous_output
+def _ldd_as_root(sandbox: Sandbox, program: str, previous_output: str) -> str:
+    """Run ldd again, for a service that runs as root."""
     root_sandbox = msgspec.structs.replace(sandbox, user="")
     return run(["ldd", program], loads=(program, *_FOUND_LIBRARY.findall(previous_output)), sandbox=root_sandbox).out
 

@@ -93,9 +93,9 @@ def check_readiness(
 def _is_supplied(message: Sentence, paths: Collection[str]) -> bool:
     """Return whether a problem is a difference between the nodes that a copy of these paths removes."""
     subject = str(message.fields.get("path") or message.fields.get("name") or "")
-    if message.code == "drill.no-unit":
+    if message.code in ("drill.no-unit", "readiness.no-needed-unit"):
         return any(path.endswith(f"/systemd/system/{unit_name(subject)}") for path in paths)
-    is_difference = "reference" in message.fields or message.code == "drill.no-folder"
+    is_difference = "reference" in message.fields or message.code in ("drill.no-folder", "readiness.wrong-key")
     is_created = message.code == "drill.no-path" and subject in list_parents(paths)
     return is_created or (is_difference and any(is_within(subject, path) for path in paths))
 

@@ -40,7 +40,7 @@ SENTENCES: Mapping[str, str] = {
     "extra-unit-file": "{path} 修改了单元 {name}，而 {reference} 上没有该文件",
     "forbidden-path": "只要 {name} 存在，{by} 就不会启动",
     "extra-file": "该服务会读取 {path}，而 {reference} 上没有该文件",
-    "other-files": "{directory} 与 {reference} 上的副本有 {count} 个文件不同：{paths:row}",
+    "other-files": "{path} 与 {reference} 上的副本有 {count} 个文件不同：{paths:row}",
     "other-link": "{path} 指向 {value}，而在 {reference} 上指向 {other}",
     "wrong-key": "{path} 中的密钥与 {certificate} 中的证书不匹配",
     "unwritable": "用户 {value} 无法写入 {name}",

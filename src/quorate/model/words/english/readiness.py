@@ -42,7 +42,7 @@ SENTENCES: Mapping[str, str] = {
     "extra-unit-file": "{path} changes the unit {name}, and {reference} has no such file",
     "forbidden-path": "{by} does not start while {name} exists",
     "extra-file": "the service reads {path}, and {reference} has no such file",
-    "other-files": "{directory} differs from the copy on {reference} in {count} {count:file|files}: {paths:row}",
+    "other-files": "{path} differs from the copy on {reference} in {count} {count:file|files}: {paths:row}",
     "other-link": "{path} leads to {value}, and to {other} on {reference}",
     "wrong-key": "the key in {path} does not belong to the certificate in {certificate}",
     "unwritable": "the user {value} cannot write {name}",
