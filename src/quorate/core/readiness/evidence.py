@@ -16,9 +16,9 @@ from .compared_service import ComparedService
 _ONE_SIDED_KINDS = frozenset(
     """
     damaged unfinished library made secret mounted unreadable-disk in-fstab nfs-init-script account-ended at-boot room
-    needed-unit forbidden-path stale-map unwritable unread cannot-bind names-address serves taken activates guarded-socket
-    from package alternative on-disk local-group leads-to-disk link optional lines tree-files content
-    key certificate certificate-from certificate-for certificate-key confined disk-kind mount-point
+    unloadable needed-unit forbidden-path stale-map unwritable unread cannot-bind names-address serves taken activates
+    guarded-socket from package alternative on-disk local-group leads-to-disk link optional lines tree-files
+    content key certificate certificate-from certificate-for certificate-key confined disk-kind mount-point
     """.split()
 )
 # These describe the thing that a fact of another kind says to exist.

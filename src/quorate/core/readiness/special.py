@@ -33,7 +33,7 @@ def _check_units(comparison: ComparedService) -> Problems:
     reference = comparison.reference
     for fact in comparison.reference_facts("unit"):
         node_fact = comparison.facts.get(("unit", fact.name))
-        if node_fact is None or node_fact.value in ("present", fact.value):
+        if node_fact is None or node_fact.value == "present" or fact.value != "present":
             continue
         code = {"": "drill.no-unit", "masked": "drill.unit-masked"}.get(node_fact.value, "readiness.bad-unit")
         yield "error", say(code, name=fact.name, value=node_fact.value, reference=reference)
@@ -251,6 +251,9 @@ def _check_certificates(comparison: ComparedService) -> Problems:
 
 def _check_common_defects(comparison: ComparedService) -> Problems:
     """Report defects of a node even if the reference has them too, because the most common defects affect both."""
+    for fact in comparison.node_facts("unloadable"):
+        if comparison.reference_value("unit", fact.name) != "present":  # Otherwise `_check_units` reports it.
+            yield "error", say("readiness.bad-unit", name=fact.name, value=fact.value)
     for fact in comparison.node_facts("in-fstab"):
         yield "error", say("drill.in-fstab", name=fact.name)
     for fact in comparison.node_facts("nfs-init-script"):

@@ -61,6 +61,8 @@ _PROGRAMS_MAX = 40
 _REQUIRED_BINARY = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
 _SHELL_ASSIGNMENT = re.compile(r"""^\s*(?::\s*\$\{)?(\w+)(?::?=)["']?([\w./-]+)["']?\}?\s*$""", re.MULTILINE)
 _CREATES_MOUNT_POINT = re.compile(r"\bmkdir\b.*\bMOUNTPOINT\b")
+# Units run these beside their daemon. They are compared as files, which saves a sandbox for each.
+_UTILITIES = ("chmod", "chown", "install", "kill", "mkdir", "rm", "start-stop-daemon", "systemctl", "true")
 _PROGRAM_DIRECTORIES = ("/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin")
 OCF_BINARIES_FILE = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
 
@@ -226,6 +228,8 @@ def _inspect_service(
     path_finder.forget(created_directories)
     for number, unit in enumerate(units):
         yield from unit.list_facts(unit.name if number else candidate.agent)
+    if candidate.standard == "systemd" and not candidate.is_active and units[0].state != "present":
+        yield ReadinessFact("unloadable", candidate.agent, units[0].state or "not-found")
     file_results = list(_file_results(request, path_finder, digester, node_facts))
     yield from file_results
     for directory in trees:
@@ -370,7 +374,7 @@ def _service_programs(path_finder: ServicePathFinder, candidate: Candidate) -> I
     """Yield the programs that the service runs, with symlinks resolved."""
     real_paths: dict[str, None] = {}
     for path in path_finder.paths:
-        if _is_installed_program(path):
+        if _is_installed_program(path) and os.path.basename(path) not in _UTILITIES:
             real_paths[os.path.realpath(path)] = None
     for value in candidate.all_parameters.values():  # a program name without a directory
         if re.fullmatch(r"[\w.-]+", value) and boolean(value) is None:

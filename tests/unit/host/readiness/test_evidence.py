@@ -186,6 +186,11 @@ def test_equal_installations_raise_no_alarm(
     assert pair.messages() == []
 
 
+def test_a_unit_that_was_removed_from_all_nodes_is_named(pair: Pair) -> None:
+    pair.changes = dict.fromkeys(pair.changes, (remove("units/shop.service"),))
+    assert pair.messages() == [f"systemd cannot load the unit {UNIT} (not-found): see `systemctl status {UNIT}`"]
+
+
 def test_the_answer_lists_what_was_compared(pair: Pair) -> None:
     (comparison,) = list_compared(*pair.compare())
     assert comparison.items["units"] == (UNIT,) and comparison.items["directories"] == (f"{pair.root}/app/current",)

@@ -34,7 +34,7 @@ SENTENCES: Mapping[str, str] = {
     "unanswered": "它没有报告 {names:several} 的情况；较早版本的节点无法报告",
     "old-sender": "未比较文件内容：请在已升级的节点上检查",
     "too-many-units": "{name} 启动的单元超过 {most} 个，因此未作比较",
-    "bad-unit": "systemd 无法加载单元 {name}（{value}），而在 {reference} 上可以：请查看 `systemctl status {name}`",
+    "bad-unit": "systemd 无法加载单元 {name}（{value}）：请查看 `systemctl status {name}`",
     "no-needed-unit": "{by} 需要单元 {name}，但它不存在或已被屏蔽",
     "missing-part": "单元 {name} 不会启动 {part}，而在 {reference} 上会",
     "extra-unit-file": "{path} 修改了单元 {name}，而 {reference} 上没有该文件",

@@ -36,7 +36,7 @@ SENTENCES: Mapping[str, str] = {
     "unanswered": "it has not reported on {names:several}, as a node of an earlier release cannot",
     "old-sender": "the contents of files were not compared: ask on a node that has been upgraded",
     "too-many-units": "{name} starts more than {most} units, so they were not compared",
-    "bad-unit": "systemd cannot load the unit {name} ({value}), as it can on {reference}: see `systemctl status {name}`",
+    "bad-unit": "systemd cannot load the unit {name} ({value}): see `systemctl status {name}`",
     "no-needed-unit": "{by} requires the unit {name}, which is missing or masked",
     "missing-part": "the unit {name} does not start {part}, as it does on {reference}",
     "extra-unit-file": "{path} changes the unit {name}, and {reference} has no such file",
