@@ -150,7 +150,7 @@ def test_a_setting_of_the_nodes(reports: dict[str, Path]):
     assert before.endswith("db1") and after.endswith("db1")
     seconds = [int(line.split("vip ")[1].split(" s")[0]) for line in (before, after)]
     assert seconds[1] >= seconds[0] + 6
-    assert any("db1 had lost its power" in line for line in lines)
+    assert any("db1 hung, because it was not found off" in line for line in lines)  # This device does not tell.
     assert "my " in before  # another instance was promoted
 
 
@@ -222,8 +222,8 @@ def test_what_cannot_be_re_enacted_gets_no_answer(reports: dict[str, Path], monk
     ],
 )
 def test_a_mistake_gets_one_sentence(reports: dict[str, Path], change: str, said: str):
-    result = CliRunner().invoke(what_if.what_if, [change, "--recording", str(reports["power"])])
-    assert result.exit_code not in (0, 1), result.output
+    result = CliRunner().invoke(what_if.what_if, [change, "--recording", str(reports["power"])], standalone_mode=False)
+    assert result.return_value not in (None, 0, 1), result.output
     assert said in result.output and len(result.output.splitlines()) == 1
 
 

@@ -150,3 +150,10 @@ def test_a_node_that_resumes_before_its_fencing_is_not_rebooted(tmp_path: Path) 
     comparison = what_if.compare_outcomes(coverage.find_in_report(failover.report, "last"), "token_ms=2000")
     assert comparison.rows[0].outcome.fenced_nodes == comparison.real.fenced_nodes
     assert any("n1 hung" in line for line in comparison.assumptions)
+
+
+def test_a_node_that_was_found_off_is_re_enacted_without_the_delay(tmp_path: Path) -> None:
+    failover = record_failover(tmp_path, lambda node: node.power_off())
+    comparison = what_if.compare_outcomes(coverage.find_in_report(failover.report, "last"), "token_ms=2000")
+    assert comparison.times_agree and comparison.real.outages_ns["shop"][1] < DELAY_S * SECOND
+    assert any("n1 had lost its power" in line for line in comparison.assumptions)

@@ -247,6 +247,7 @@ def reenact(script: IncidentScript, assumed_ns: AssumedDurations, seed: int = 1)
         if (
             busy_reason(cluster)
             or _is_node_booting(cluster)
+            or _is_loss_unnoticed(cluster)
             or world.now < last_event_at
             or len(recorder.facts) == initial_fact_count
         ):
@@ -259,6 +260,13 @@ def reenact(script: IncidentScript, assumed_ns: AssumedDurations, seed: int = 1)
 def _is_node_booting(cluster: SimulatedCluster) -> bool:
     """Return whether a node is off and about to boot."""
     return any(not node.machine.is_on and not node.is_unplugged for node in cluster.nodes.values())
+
+
+def _is_loss_unnoticed(cluster: SimulatedCluster) -> bool:
+    """Return whether a node is off or hangs, and another still counts it as online."""
+    silent = {name for name, node in cluster.nodes.items() if not node.machine.is_on or node.is_paused}
+    managers = (node.manager for name, node in cluster.nodes.items() if name not in silent)
+    return any(manager is not None and not silent.isdisjoint(manager.situation.online) for manager in managers)
 
 
 def _simulated_cib(cib: Cib) -> bytes:
