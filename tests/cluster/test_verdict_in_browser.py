@@ -72,7 +72,7 @@ def test_check_now_finds_a_broken_configuration_and_its_repair(lab: LiveLab) -> 
         run_on(lab, NODES, BREAK)
         assert "Not ready web" in check_now() and answer(lab) == "not-ready"
         assert "NOT READY for web" in text_of("/", ".verdict h1") and not page.locator(".verdict.ok").count()
-        assert f"{standby} could not start server" in text_of(f"/act/standby?node={active}&on=1", "main")
+        assert f"{standby} could not start server" in text_of(f"/act/standby?node={active}", "main")
         assert "no node starts" in page.inner_text("main")
         run_on(lab, NODES, REPAIR)
         assert "Ready web" in check_now() and answer(lab) == "ready"
@@ -85,10 +85,38 @@ def test_check_now_finds_a_broken_configuration_and_its_repair(lab: LiveLab) -> 
         assert "Ready web" in check_now()
 
 
+def test_a_cycle_of_orders_is_refused_and_named(lab: LiveLab) -> None:
+    active, _ = active_and_standby(lab)
+    order = f"order back Mandatory: {WEB_RESOURCES[-1]} {WEB_RESOURCES[0]}"
+    cycle = f"{WEB_RESOURCES[0]} after {WEB_RESOURCES[-1]} (back)"
+    assert cycle in output_of(lab, f"crm configure {order}") and "order back" not in output_of(
+        lab, "crm configure show"
+    )
+    output_of(lab, f"crm --force configure {order}")
+    try:
+        assert cycle in output_of(lab, "quorate status")
+        with chromium.started() as browser:
+            page = browser.new_page()
+            page.set_default_timeout(PATIENCE_SECONDS * 1000)
+            log_in(page, lab, "n1")
+            assert cycle in page.inner_text(".verdict.warning") and "NOT READY" in page.inner_text("#failover")
+            page.goto(urljoin(page.url, f"/act/standby?node={active}"))
+            assert cycle in page.inner_text("main") and "No service is interrupted" not in page.inner_text("main")
+            output_of(lab, "crm configure delete back")
+            page.goto(urljoin(page.url, "/configuration/new/order"))
+            page.locator('[name="id"]').fill("back")
+            page.locator('[name="a.first"]').select_option(WEB_RESOURCES[-1])
+            page.locator('[name="a.then"]').select_option(WEB_RESOURCES[0])
+            page.get_by_role("button", name="Preview the change").click()
+            assert "form a cycle" in page.inner_text("main") and "/changes/" not in page.url
+    finally:
+        output_of(lab, "crm configure delete back")
+
+
 def test_the_answer_returns_by_itself_after_a_move(lab: LiveLab) -> None:
     output_of(lab, "quorate doctor")
     active, _ = active_and_standby(lab)
     output_of(lab, f"crm --wait node standby {active}")
     assert answer(lab) == "not-ready"
     output_of(lab, f"crm --wait node online {active}")
-    until("the cluster has checked", lambda: answer(lab) == "ready", seconds=300)
+    until(lambda: answer(lab) == "ready", lambda: output_of(lab, "quorate status"), pause=5, seconds=300)

@@ -12,7 +12,7 @@ from quorate.model.readiness import AgentVerdict, ParameterProposal
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.storage.drbd import DrbdReport
-from quorate.tools.commands.change_check import Objection, find_objections, find_proposals
+from quorate.tools.commands.change_check import Objection, find_failover_objections, find_objections, find_proposals
 from quorate.tools.commands.drbd_check import UNSAFE_CODE, find_new_drbd_resources, judge_drbd_setup, list_node_names
 
 from ..cluster import CommandRefused
@@ -59,11 +59,13 @@ def check_staged_change(
         objections += (
             Objection(concern, concern.code == UNSAFE_CODE) for concern in judge_drbd_setup(resource, report, nodes)
         )
-    for objection in objections:
+    failover_objections = find_failover_objections(context.live_state(), target)
+    for objection in (*objections, *failover_objections):
         named_nodes = nodes if objection.message.code == UNSAFE_CODE else ()
         is_hidden = not hidden_names.isdisjoint(
             (objection.resource, *named_nodes, *map(objection.message.fields.get, ("node", "owner")))
         )
+        is_hidden |= objection in failover_objections and not context.can_read_all  # It may name any object.
         if objection.is_refusal:
             problem = say("commit.hidden") if is_hidden else objection.message
             raise CommandRefused(ExitCode.CONFIG, say("commit.refused-in-console", problem=problem))

@@ -13,7 +13,7 @@ refuses it if the configuration has changed in the meantime.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 import msgspec
 from lxml import etree
@@ -23,6 +23,7 @@ from quorate.core.access import changes
 from quorate.core.access.visible import RESOURCE_TAGS, hidden_names, mentions_any, resource_ids_in
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.diagnosis.doctor import DoctorFacts, Finding, RunningClusterFacts, Severity, examine_cluster
+from quorate.diagnosis.doctor.verdict_summary import describe_failed_starts
 from quorate.diagnosis.prediction import (
     CibChanges,
     Event,
@@ -34,7 +35,7 @@ from quorate.diagnosis.prediction import (
     estimate_outages,
     predict_with_transitions,
 )
-from quorate.diagnosis.prediction.text import format_primaries
+from quorate.diagnosis.prediction.text import format_loops, format_primaries
 from quorate.diagnosis.prediction.timetable import Timetable
 from quorate.diagnosis.prediction.timetable import recorded_durations as durations_in_status
 from quorate.model import entries
@@ -119,6 +120,7 @@ class TransitionPrediction(msgspec.Struct, frozen=True, kw_only=True):
     downtime_s: dict[str, float]  # Downtime in seconds, by resource.
     stopped_resources: tuple[str, ...]  # Resources that are stopped and not started again.
     started_resources: tuple[str, ...] = ()  # Resources that are started and were not running anywhere.
+    loops: tuple[Text, ...] = ()  # What keeps resources from stopping or starting, although they should.
     warnings: tuple[Text, ...] = ()  # Primaries that are affected, and what could not be predicted.
 
 
@@ -130,13 +132,17 @@ def preview_event(
     With `recorded_durations`, the outages are timed in a simulated cluster, which takes seconds but includes fencing and
     the election of a primary. Otherwise they are the sum of the operations' durations.
     """
+    state = _with_known_failures(state, event)
     prediction, transitions = predict_with_transitions(state, event)
     if recorded_durations is not None:
         prediction = _with_simulated_outages(state, event, prediction, recorded_durations)
     services = (*prediction.services, *prediction.pending)
+    stuck_names = {name for loop in prediction.loops for name in loop.services}
+    verdict = state.status.failover_verdict if state.status is not None else None
+    failures = describe_failed_starts(verdict, prediction.failed_starts, state.now) if verdict is not None else []
     actions: dict[str, Text] = {}  # A later transition repeats what is blocked.
     for transition in transitions:
-        for text in _actions_of(transition):
+        for text in _actions_of(transition, stuck_names):
             actions.setdefault(_without_reason(text), text)
     lost_node = event.node if isinstance(event, NodeFails) else ""
     downtime_s = _downtimes_s(state, prediction, transitions, lost_node)
@@ -151,11 +157,26 @@ def preview_event(
             service.primitive for service in services if service.fate in (Fate.STOPS, Fate.BLOCKED)
         ),
         started_resources=tuple(service.primitive for service in services if service.fate is Fate.STARTS),
+        loops=tuple(message_text(message, "error") for message in format_loops(prediction)),
         warnings=(
+            *(message_text(message, "error") for message in failures),
             *(message_text(message, "warning") for message in format_primaries(prediction)),
             *(plain_text(note, "notice") if isinstance(note, str) else message_text(note, "notice") for note in notes),
         ),
     )
+
+
+def _with_known_failures(state: LiveState, event: Event) -> LiveState:
+    """Return the state with the starts that the last check has found to fail. A changed primitive may be repaired."""
+    verdict = state.status.failover_verdict if state.status is not None else None
+    cibs = (state.cib, event.cib if isinstance(event, CibChanges) else state.cib)
+
+    def is_unchanged(name: str) -> bool:
+        elements = (cib.find_id(name) for cib in cibs)
+        return len({None if element is None else etree.tostring(element, with_tail=False) for element in elements}) == 1
+
+    starts = frozenset(start for start in (verdict.failing_starts if verdict else ()) if is_unchanged(start[0]))
+    return msgspec.structs.replace(state, failing_starts=starts)
 
 
 def _with_simulated_outages(
@@ -168,14 +189,16 @@ def _with_simulated_outages(
     return EventSimulation(durations).time_outages(state, event, prediction)
 
 
-def _actions_of(transition: Schedule) -> list[Text]:
+def _actions_of(transition: Schedule, stuck_names: Collection[str]) -> list[Text]:
+    """Return the actions, without those of the top-level resources that a loop holds up."""
+    stuck_ids = {rsc.id for rsc in transition.cluster.all_resources if rsc.top_with_bundle.id in stuck_names}
     down_at = Timetable(transition.graph, durations_in_status(transition.cluster.cib)).first_start_times(
         ("stop", "migrate_to")
     )
     changes = sorted(resource_changes(transition), key=lambda change: down_at.get(change.resource.partition(":")[0], 0))
     return [
         *(message_text(fencing, "warning") for fencing in fencing_messages(transition)),
-        *map(_text_of_action, changes),
+        *(_text_of_action(change) for change in changes if change.resource not in stuck_ids),
     ]
 
 
@@ -392,12 +415,19 @@ def _visible_effects(
             name.partition(":")[0] for name in prediction.started_resources if not mentions_any(name, hidden_names)
         )
     )
-    findings = [*findings, *(text for text in prediction.warnings if not mentions_any(text.text, hidden_names))]
+    loops = [text for text in prediction.loops if not mentions_any(text.text, hidden_names)]
+    findings = [
+        *findings,
+        *loops[1:],
+        *(text for text in prediction.warnings if not mentions_any(text.text, hidden_names)),
+    ]
     return Effects(
         etag=digest(
             (etag_subject, _additional_actions(context, actions), [_MOVE_EXPIRY.sub("", line) for line in diff_lines])
         ),
-        text=_effects_summary(
+        text=loops[0]
+        if loops
+        else _effects_summary(
             actions, downtime_s, stopped, started, sees_all=not hidden_names, rebooting_node=rebooting_node
         ),
         actions=actions,

@@ -49,6 +49,8 @@ _FINDING_CODE_BY_POINT: Mapping[str, str] = {
     "next-resting": "no-other-node",  # the other nodes are in standby or maintenance
     "spare-inactive": "no-other-node",
     "spare-banned": "no-other-node",
+    "next-loop": "order-loop",
+    "move-loop": "order-loop-at-stop",
     "next-quorum": "quorum-thin",
     "next-crowded": "memory-short",
     "unmanaged": "not-managed",
@@ -78,6 +80,8 @@ _REMEDIES_BY_FINDING: Mapping[str, str] = {  # The message code of the remedy, b
     "service-blocked": "doctor.mend-blocked",
     "shutdown-blocked": "doctor.see-reasons",
     "instance-failed": "doctor.mend-service",
+    "order-loop": "verdict.open-loop",
+    "order-loop-at-stop": "verdict.open-loop",
     "quorum-thin": "doctor.power-nodes",
     "memory-short": "doctor.make-room",
     "not-managed": "doctor.manage-again",

@@ -28,6 +28,7 @@ from .cluster_states import (
 from .findings import HealthStatement, Level, make_point
 from .next_loss import PinnedService, find_pinned_services, memory_shortages
 from .obstacles import find_manual_bans, format_inactivity
+from .order_loops import loop_points
 from .resource_state import (
     is_serving,
 )
@@ -69,6 +70,7 @@ def risk_points(states: ClusterStates, outages: Sequence[HealthStatement]) -> It
     if not states.may_start and "fence" not in reply.rights:  # with no-quorum-policy=ignore, everything continues
         return
     yield from _startup_fencing_points(states)
+    yield from loop_points(states.cluster, states.prospects.constraints)
     yield from possibly_active_points(states)
     # Nodes that cannot be fenced come before the quorum risk, because they remain a risk when all nodes are back.
     yield from _unfenceable_points(states)

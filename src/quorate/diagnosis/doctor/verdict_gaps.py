@@ -43,13 +43,13 @@ def _effects(effect: Effect, codes: str) -> dict[str, Effect]:
 # These concern the resources that they name, and the services that depend on those.
 _BY_RESOURCE: Mapping[str, Effect] = {
     **_effects(Effect.BLOCKS, "service-down service-blocked address-unreachable data-stays"),
-    **_effects(Effect.BLOCKS, "drbd-split-brain mirror-split"),
+    **_effects(Effect.BLOCKS, "drbd-split-brain mirror-split order-loop"),
     **_effects(Effect.DOUBT, "not-settled starts-before-disk needs-dlm drbd-unknown mirror-unknown memory-short"),
     **_effects(Effect.DOUBT, "storage-nfs-clients storage-no-notify address-conflict address-unfit"),
     **_effects(Effect.DOUBT, "address-of-node import-lost-failover storage-lvm-filter storage-udev-rules"),
     **_effects(Effect.DOUBT, "files-differ files-missing"),
     **_effects(Effect.CAVEAT, "drbd-asynchronous drbd-protocol-unknown drbd-no-fencing storage-not-whole"),
-    **_effects(Effect.CAVEAT, "address-stays bound-to-device timeout-short"),
+    **_effects(Effect.CAVEAT, "order-loop-at-stop address-stays bound-to-device timeout-short"),
     **_effects(Effect.CAVEAT, "storage-claim-stays storage-hold-long storage-reservations"),
 }
 # These say that some standby cannot take the resources over. That blocks the failover only if there is no other.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import zlib
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 import msgspec
 
@@ -155,7 +155,7 @@ def _summarize_current(verdict: StoredVerdict, now: int) -> VerdictSummary:
         "verdict.line" if answer is FailoverAnswer.READY and not twice else "verdict.line-with-gaps",
         answer=_describe_answer(answer, services),
         twice=twice,
-        age=describe_age(now - verdict.checked_at),
+        age=_describe_age(now - verdict.checked_at),
     )
     return VerdictSummary(
         answer=answer, message=message, checked_at=verdict.checked_at, is_current=True, services=services
@@ -163,7 +163,7 @@ def _summarize_current(verdict: StoredVerdict, now: int) -> VerdictSummary:
 
 
 def _describe_outdated(verdict: StoredVerdict, now: int) -> Sentence:
-    age, services = describe_age(now - verdict.checked_at), verdict.services
+    age, services = _describe_age(now - verdict.checked_at), verdict.services
     if names := tuple(service.service for service in services if service.answer is FailoverAnswer.NOT_READY):
         return say("verdict.outdated-not-ready", age=age, names=names, twice=_describe_overlaps(services))
     names = tuple(service.service for service in services if service.may_run_twice)
@@ -173,6 +173,20 @@ def _describe_outdated(verdict: StoredVerdict, now: int) -> Sentence:
 def _describe_overlaps(services: Sequence[StoredServiceVerdict]) -> LocalizedText:
     names = tuple(service.service for service in services if service.may_run_twice)
     return say("verdict.line-twice", names=names) if names else ""
+
+
+def describe_failed_starts(verdict: StoredVerdict, starts: Collection[tuple[str, str]], now: int) -> list[Sentence]:
+    """Return a message for each node of those (primitive, node) pairs that come from the verdict."""
+    known = [start for start in verdict.failing_starts if start in starts]
+    return [
+        say(
+            "verdict.found-failing",
+            age=_describe_age(now - verdict.checked_at),
+            node=node,
+            names=tuple(name for name, other in known if other == node),
+        )
+        for node in dict.fromkeys(node for _, node in known)
+    ]
 
 
 def round_up_to_seconds(milliseconds: int) -> int:
@@ -195,7 +209,7 @@ def _describe_answer(answer: FailoverAnswer, services: Sequence[StoredServiceVer
     return say("verdict.line-ready-in", seconds=round_up_to_seconds(max(outages_ms)))
 
 
-def describe_age(seconds: int) -> Sentence:
+def _describe_age(seconds: int) -> Sentence:
     for unit, unit_s in _AGE_UNITS:
         if seconds >= 2 * unit_s:
             return say(f"verdict.{unit}-ago", count=seconds // unit_s)

@@ -20,7 +20,7 @@ from .events import (
 )
 from .leaders import LeaderKey, leader_keys, resources_following, rules_following
 from .predictor import predict, predict_with_transitions
-from .results import Fate, OutageTimer, Prediction, PrimaryImpact, ServiceImpact
+from .results import Fate, OrderLoop, OutageTimer, Prediction, PrimaryImpact, ServiceImpact
 from .state import LiveState
 
 __all__ = [
@@ -33,6 +33,7 @@ __all__ = [
     "NodeIsConfirmedOff",
     "NodesStandBy",
     "NodesStop",
+    "OrderLoop",
     "OutageTimer",
     "PlannedEvent",
     "Prediction",

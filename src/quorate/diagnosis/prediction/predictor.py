@@ -12,6 +12,7 @@ from . import injection
 from .events import CibChanges, Event, NodeFails, NodeIsConfirmedOff, NodesStandBy, NodesStop, ServiceMoves, StopFails
 from .impacts import service_impacts
 from .leaders import leader_keys
+from .loops import find_plan_loops
 from .rehearsal import Rehearsal
 from .results import Fate, OutageTimer, Prediction, PrimaryImpact, ServiceImpact
 from .state import LiveState
@@ -69,6 +70,7 @@ def predict_with_transitions(
         primaries=primaries,
         fenced_nodes=tuple(rehearsal.fenced_nodes),
         failed_starts=tuple(rehearsal.failed_starts),
+        loops=find_plan_loops(rehearsal.transitions[-1]),
         loses_quorum=cluster.has_quorum and not rehearsal.has_quorum and has_members,
         needed_arbiters=rehearsal.needed_arbiters,
         unknowns=tuple(dict.fromkeys(_assumptions(rehearsal, primaries))),

@@ -7,7 +7,7 @@ from typing import Protocol
 
 import msgspec
 
-from quorate.model.sentences import LocalizedText
+from quorate.model.sentences import LocalizedText, Sentence
 
 from .events import Event
 from .state import LiveState
@@ -53,6 +53,14 @@ class PrimaryImpact(msgspec.Struct, frozen=True, kw_only=True):
     outage_ms: int | None = None
 
 
+class OrderLoop(msgspec.Struct, frozen=True, kw_only=True):
+    """Steps of a plan that wait for one another, so that none of them is taken."""
+
+    services: tuple[str, ...]  # top-level resources
+    constraints: tuple[str, ...]
+    description: Sentence  # It names the services, and what each constraint demands.
+
+
 class Prediction(msgspec.Struct, frozen=True, kw_only=True):
     """The consequences of one event. Services that it does not affect are left out."""
 
@@ -61,6 +69,7 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
     primaries: tuple[PrimaryImpact, ...] = ()
     fenced_nodes: tuple[str, ...] = ()
     failed_starts: tuple[tuple[str, str], ...] = ()  # those of `LiveState.failing_starts` that the event leads to
+    loops: tuple[OrderLoop, ...] = ()  # They keep their services where they are, or down.
     loses_quorum: bool = False
     # Quorum is kept only with the votes of these arbiters, which the remaining nodes will request.
     needed_arbiters: tuple[str, ...] = ()

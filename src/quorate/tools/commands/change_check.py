@@ -26,7 +26,7 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.words import in_words
 
-from ..backends import is_offline
+from ..backends import Backend, is_offline
 from ..cluster.peer_requests import ask_peers
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
@@ -35,7 +35,7 @@ from . import questions
 from .boot_check import SHARED_MOUNT_CODE, warn_of_released_units
 from .data_risks import find_new_data_risks
 from .drbd_check import UNSAFE_CODE, find_drbd_problems, list_node_names
-from .group_loops import find_new_loops
+from .failover_check import LOOP_CODES, find_lost_failovers
 from .unsafe_settings import find_unsafe_settings
 
 _ANSWER_SECONDS = VALIDATION_SECONDS + 5
@@ -86,6 +86,27 @@ def check_change(call: Invocation, current: Cib, target: Cib, *, is_forced: bool
         releases = warn_of_released_units(call.environ, current, target, now)
         objections += (Objection(concern, concern.code == SHARED_MOUNT_CODE) for concern in releases)
     return [Objection(objection.message, objection.is_refusal and is_live) for objection in objections]
+
+
+def check_failover(call: Invocation, backend: Backend, current: Cib, target: Cib) -> list[Objection]:
+    """Return the objections to what a command's change means for a failover. In a file, they are only warnings."""
+    is_live = backend.live and call.manager_transport is None
+    try:
+        status = backend.status(cib=False) if is_live else None
+    except CommandFailed as failure:
+        if failure.code != Exit.INSUFFICIENT_PRIV:
+            raise
+        status = None
+    state = LiveState(
+        cib=current, now=call.now(), status=status, settings=_readable_settings(call) if is_live else None
+    )
+    objections = find_failover_objections(state, target)
+    return [Objection(objection.message, objection.is_refusal and is_live) for objection in objections]
+
+
+def find_failover_objections(current: LiveState, target: Cib) -> list[Objection]:
+    """A loop is refused. A service may be tied to one node on purpose, so that is only a warning."""
+    return [Objection(message, message.code in LOOP_CODES) for message in find_lost_failovers(current, target)]
 
 
 def find_proposals(current: Cib, target: Cib, now: int) -> tuple[ParameterProposal, ...]:
@@ -160,7 +181,6 @@ def find_objections(
         if mistake not in known_mistakes
         and not (mistake.code == "commit.invalid" and mistake.fields["resource"] in invalid_ids)
     ]
-    objections += (Objection(loop, True) for loop in find_new_loops(current, target))
     if conflicts := list(foreign_addresses(target, settings, now)):
         known_conflicts = list(foreign_addresses(current, settings, now))
         objections += [Objection(conflict, False) for conflict in conflicts if conflict not in known_conflicts]

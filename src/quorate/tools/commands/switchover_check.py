@@ -3,7 +3,7 @@
 The predictor says where the services would go, the nodes say whether they could start them, and the predictor then
 plays the starts that would fail. A person is asked, and a script is warned. People drain a node because it is failing,
 so the check has a short time limit and never refuses. It runs none of a service's own tests, which could keep its disk
-in use.
+in use, but counts those that failed in the last check.
 """
 
 from __future__ import annotations
@@ -15,8 +15,10 @@ from msgspec.structs import replace
 from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import lost_services_of
 from quorate.diagnosis.doctor.drills import readiness_finding
+from quorate.diagnosis.doctor.verdict_summary import describe_failed_starts
 from quorate.diagnosis.prediction import (
     CibChanges,
+    Event,
     LiveState,
     NodesStandBy,
     PlannedEvent,
@@ -24,7 +26,7 @@ from quorate.diagnosis.prediction import (
     predict_with_estimates,
     predict_with_transitions,
 )
-from quorate.diagnosis.prediction.text import format_failure, format_primaries, format_services
+from quorate.diagnosis.prediction.text import format_failure, format_loops, format_primaries, format_services
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.drills import ReadinessProblem
 from quorate.model.words import in_words
@@ -107,13 +109,15 @@ def _confirm(
     consequences: list[LocalizedText]
     try:
         prediction = predict_with_estimates(state, event)
-        is_known_to_cluster = bool(lost_services_of(prediction, state.cib, state.now) or prediction.primaries)
+        is_known_to_cluster = bool(
+            lost_services_of(prediction, state.cib, state.now) or prediction.primaries or prediction.loops
+        )
         limit_s = TYPED_LIMIT_S if is_typed else SCRIPT_LIMIT_S
         prediction, reasons = _with_failing_starts(call, state, event, prediction, limit_s)
         lost_names = lost_services_of(prediction, state.cib, state.now)
         consequences = [say("result.no-node", change=change, names=lost_names)] if lost_names else []
-        consequences += reasons or (_exclusions(state, event) if lost_names else ())
-        consequences += format_primaries(prediction)
+        consequences += reasons or (list_exclusions(state, event) if lost_names else ())
+        consequences += (*format_loops(prediction), *format_primaries(prediction))
     except Exception as error:  # A bug in the predictor is reported, and must not prevent the change.
         consequences, is_known_to_cluster = [format_failure(error)], True
     else:
@@ -132,7 +136,7 @@ def _confirm(
     return True
 
 
-def _exclusions(state: LiveState, event: PlannedEvent) -> list[LocalizedText]:
+def list_exclusions(state: LiveState, event: Event) -> list[LocalizedText]:
     """Return why the other nodes would not take the lost services, as `quorate explain` would say afterwards."""
     prediction, transitions = predict_with_transitions(state, event)
     reasons: dict[str, LocalizedText] = {}
@@ -161,7 +165,9 @@ def _with_failing_starts(
     problems, checked_nodes, why = _ask_nodes(call, state, prediction, limit_s)
     failing_stops = [problem for problem in problems if problem.localized_message.code == _FAILING_STOP_CODE]
     problems = [problem for problem in problems if problem not in failing_stops]
-    if failing_starts := frozenset((name, problem.node) for problem in problems for name in problem.services):
+    verdict = state.status.failover_verdict if state.status is not None else None
+    failing_tests = frozenset(verdict.failing_tests if verdict is not None else ())
+    if failing_starts := failing_tests.union((name, problem.node) for problem in problems for name in problem.services):
         prediction = predict_with_estimates(replace(state, failing_starts=failing_starts), event)
     reasons: dict[tuple[str, tuple[str, ...]], LocalizedText] = {}
     for problem in failing_stops:
@@ -171,6 +177,9 @@ def _with_failing_starts(
         if names := tuple(name for name in problem.services if (name, problem.node) in prediction.failed_starts):
             reason = say("result.cannot-start", node=problem.node, names=names, why=problem.localized_message)
             reasons.setdefault((problem.node, names), reason)
+    if verdict is not None:
+        for message in describe_failed_starts(verdict, failing_tests.intersection(prediction.failed_starts), state.now):
+            reasons[str(message.fields["node"]), ()] = message
     # Without the answer of a service's present node, there is nothing to compare with.
     has_reference = all(node in checked_nodes for service in prediction.services for node in service.origin_nodes)
     unchecked_nodes = tuple(sorted(_new_nodes(prediction) - set(checked_nodes if has_reference else ())))

@@ -82,13 +82,14 @@ def _check_parameters(context: OperationContext, operations: list[Operation]) ->
         return
     from quorate.diagnosis.doctor import format_dangerous_settings
 
-    from ..commands.change_check import check_change
+    from ..commands.change_check import check_change, check_failover
 
     current = context.backend.cib()
     target = current.copy()
     if any(apply(target, operation, validate=False).rc for operation in operations):
         return  # The real change reports this.
     objections = check_change(call, current, target, is_forced=is_forced)
+    objections += check_failover(call, context.backend, current, target)
     if not is_forced and (
         refusals := [in_words(objection.message) for objection in objections if objection.is_refusal]
     ):

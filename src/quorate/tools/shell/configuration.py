@@ -347,10 +347,14 @@ class StagedCib:
         """Return the new findings and, unless these already refuse the commit, the mistakes that would stop a service."""
         findings = self.new_findings()
         is_refused = not is_forced and any(finding.is_error for finding in findings)
-        if is_refused or _resource_xml(self.original) == _resource_xml(self.cib):
+        if is_refused or _serialize(self.original.configuration) == _serialize(self.cib.configuration):
             return findings
-        from ..commands.change_check import check_change
+        from ..commands.change_check import check_change, check_failover
 
+        call, mistakes = self._session.call, []
+        if _resource_xml(self.original) != _resource_xml(self.cib):
+            mistakes = check_change(call, self.original, self.cib, is_forced=is_forced)
+        mistakes += check_failover(call, self._session.backend, self.original, self.cib)
         texts = {finding.text for finding in findings}
         objections = [
             ConfigFinding(
@@ -359,7 +363,7 @@ class StagedCib:
                 source_id=objection.resource,
                 is_note=not objection.is_refusal,
             )
-            for objection in check_change(self._session.call, self.original, self.cib, is_forced=is_forced)
+            for objection in mistakes
             if (text := in_words(objection.message)) not in texts
         ]
         # A refusal may quote one of the notes.

@@ -13,7 +13,7 @@ from quorate.model.sentences import say
 
 from ..cluster import GROUP, Message, Resource, Role
 from ..cluster.queries import is_ordered
-from ..cycles import find_closing_links, find_cycles
+from ..cycles import find_closing_links, find_cycles, index_links
 from .orders import Order, OrderKind
 from .values import Colocation
 
@@ -40,6 +40,15 @@ def find_loops(orders: Sequence[Order], colocations: Sequence[Colocation]) -> li
     ]
 
 
+def list_entangled(orders: Sequence[Order], colocations: Sequence[Colocation]) -> set[Resource]:
+    """Return the top-level resources whose steps would wait for one another if all resources restarted at once.
+
+    Only a plan shows whether that happens in a certain event, and whether it can give up one of the waits.
+    """
+    firm, optional = _list_waits(orders, [c for c in colocations if c.explicit and c.mandatory]) if orders else ([], {})
+    return {rsc.top_with_bundle for cycle in find_cycles(index_links((*firm, *optional))) for rsc, _, _ in cycle}
+
+
 def _describe_loops(kind: str, message_key: str, links: Sequence[_Link]) -> Iterator[Message]:
     targets: dict[tuple[str, str], list[tuple[str, str]]] = {}
     for source, target, name in dict.fromkeys(links):
@@ -57,6 +66,19 @@ def _describe_optional_loops(orders: Sequence[Order], colocations: Sequence[Colo
     """Name the optional orders that a plan would have to give up if it restarted all resources."""
     if not any(order.kind is OrderKind.OPTIONAL for order in orders):
         return
+    firm, optional = _list_waits(orders, colocations)
+    for name, order in {optional[wait].id: optional[wait] for wait in find_closing_links(firm, list(optional))}.items():
+        text = say(
+            "warnings.optional-loop",
+            name=name,
+            then=f"{order.then.id}:{order.then_task}",
+            first=f"{order.first.id}:{order.first_task}",
+        )
+        yield Message("optional-loop", text, name)
+
+
+def _list_waits(orders: Sequence[Order], colocations: Sequence[Colocation]) -> tuple[list[_Wait], dict[_Wait, Order]]:
+    """Return the firm and the optional waits of a plan that restarts all resources."""
     firm: list[_Wait] = []
     optional: dict[_Wait, Order] = {}
     for order in sorted(orders, key=lambda order: order.is_inverse):
@@ -72,14 +94,7 @@ def _describe_optional_loops(orders: Sequence[Order], colocations: Sequence[Colo
             firm += (((one, "stop", True), (other, "start", False)) for one, other in rivals)
     for top in dict.fromkeys(rsc.top_with_bundle for wait in (*firm, *optional) for rsc, _, _ in wait):
         firm += _list_inner_waits(top)
-    for name, order in {optional[wait].id: optional[wait] for wait in find_closing_links(firm, list(optional))}.items():
-        text = say(
-            "warnings.optional-loop",
-            name=name,
-            then=f"{order.then.id}:{order.then_task}",
-            first=f"{order.first.id}:{order.first_task}",
-        )
-        yield Message("optional-loop", text, name)
+    return firm, optional
 
 
 def _list_inner_waits(rsc: Resource) -> Iterator[_Wait]:

@@ -29,6 +29,8 @@ SENTENCES: Mapping[str, str] = {
     "service-twice": "只能运行一份的服务在多个节点上运行，或曾经如此",
     "instance-failed": "克隆的一个实例已失败",
     "no-other-node": "如果服务所在的节点失联，服务将停止，因为没有其他节点可以运行它",
+    "order-loop": "约束形成循环，因此相关服务无法故障切换",
+    "order-loop-at-stop": "约束使停止操作形成循环，因此相关服务无法移动或重启",
     "memory-short": "失联节点的服务所需的内存将超过另一个节点的内存",
     "quorum-thin": "如果再失去一个节点，集群将失去法定票数",
     "not-managed": "集群不监控或不启动服务，因为有人这样设置",

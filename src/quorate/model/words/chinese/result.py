@@ -23,7 +23,6 @@ SENTENCES: Mapping[str, str] = {
     "not-there": "{name} 未在 {node} 上运行；`quorate explain {name}` 会说明原因",
     "still-there": "{name} 仍在 {nodes:several} 上；`quorate explain {name}` 会说明原因",
     "hidden": "结果未知，因为您无权读取状态",
-    "order-loop": "{resource}：由于顺序约束 {names:several}，其成员会互相等待，该组将无法故障转移。请更改成员，或先更改或删除该顺序约束",
     "awaits-fencing": "仍在等待，因为集群必须先隔离 {nodes:several}。`crm status` 会显示进展以及失败时的处理方法；Ctrl-C 只会结束本次等待",
     "awaits-action": "仍在等待 {name} 在 {node} 上的 {action} 操作",
     "unknown": "结果未知：{why}",

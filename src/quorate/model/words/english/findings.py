@@ -42,6 +42,8 @@ SENTENCES: Mapping[str, str] = {
     "service-twice": "a service that must run once runs on several nodes, or did so earlier",
     "instance-failed": "an instance of a clone has failed",
     "no-other-node": "a service would be down if its node were lost, because no other node can run it",
+    "order-loop": "constraints form a cycle, so their services cannot fail over",
+    "order-loop-at-stop": "constraints form a cycle of stops, so their services cannot be moved or restarted",
     "memory-short": "the services of a lost node would need more memory than another node has",
     "quorum-thin": "the cluster would have no quorum if one more node were lost",  # no spare vote
     "not-managed": "the cluster does not monitor or start services, because they are unmanaged or in maintenance",

@@ -14,6 +14,9 @@ SENTENCES: Mapping[str, str] = {
     "locked-until": "{names:listed} {names:waits|wait} for {node} to come back, for {seconds} s at most (shutdown-lock-limit)",
     "not-stopped": "this action does not stop {resource}, so its stop cannot fail",
     "votes-assumed": "the votes are not known, so each node is assumed to have one, and arbiters are not counted",
+    "loop": "the constraints of {names:several} form a cycle: {links:row}",
+    "loop-order": "{then} after {first} ({name})",
+    "loop-apart": "{one} apart from {other} ({name})",
     "unsettled": "the cluster would still be acting after {count} transitions, so the final places are not known",
     "successor-unknown": (
         "the store's other node is not known, so it is not known whether a replica takes over from {node}"

@@ -23,10 +23,6 @@ SENTENCES: Mapping[str, str] = {
     "not-there": "{name} does not run on {node}; `quorate explain {name}` says why",
     "still-there": "{name} stays on {nodes:several}; `quorate explain {name}` says why",
     "hidden": "the result is not known, because you may not read the status",
-    "order-loop": (
-        "{resource}: its members would wait for each other because of the order {names:several}, so the group could "
-        "not fail over. Change the members, or first change or delete that order"
-    ),
     "awaits-fencing": (
         "still waiting, because the cluster must first fence {nodes:several}. "
         "`crm status` shows how that goes, and what to do if it fails; Ctrl-C ends only this wait"

@@ -31,7 +31,17 @@ SENTENCES: Mapping[str, str] = {
     "failover-not-ready": "Failover: {answer}{twice}",
     "failover-unknown": "{services} {services:service is running|services are running}, but it is not known whether "
     "a failover would work",
+    "next-loop": "No failover is possible, because {loop}",
+    "move-loop": "No move or restart is possible, because {loop}",
+    "open-loop": "Delete or reverse one of these constraints, or change the members of the group",
+    # The check of a change.
+    "new-loop": "{resource}: no failover would be possible, because {loop}. Leave out or reverse one of them",
+    "new-stop-loop": "{resource}: no move or restart would be possible, because {loop}. Leave out or reverse one of them",
+    "new-idle-loop": "{resource}: {warning}",
+    "lost-failover": "{resource} could no longer fail over: if {node} is lost, it stays down, because {why}",
+    "not-predicted": "{resource}: it is not known whether a failover would still work: {why}",
     # The preview of a move.
+    "stuck": "{names:several} can neither move nor stop, because {loop}",
     "found-failing": "the check {age} found that {node} could not start {names:several}. After a repair, run "
     "`quorate doctor`",
     # The doctor's report.
@@ -56,6 +66,7 @@ SENTENCES: Mapping[str, str] = {
     "no-proof": "nothing can prove that {node} is off",
     "failed-start": "it would not start or not work on the other nodes",
     "no-node": "the cluster may start it on no other node",
+    "no-node-why": "the cluster may start it on no other node ({why})",
     "overlap-possible": "It could run twice",
     "overlap-unknown": "It is unknown whether it could run twice",
     "overlap-harmless": "After a split it can run twice, which is declared harmless",
