@@ -61,7 +61,7 @@ def test_check_now_finds_a_broken_configuration_and_its_repair(lab: LiveLab) -> 
     def check_now() -> str:
         text_of("/doctor", "main")
         page.get_by_role("button", name="Check now").click()
-        return page.inner_text("main")
+        return " ".join(page.inner_text("main").split())
 
     active, standby = active_and_standby(lab)
     with chromium.started() as browser:

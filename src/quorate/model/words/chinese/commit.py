@@ -27,7 +27,6 @@ SENTENCES: Mapping[str, str] = {
     "not-validated": "{resource}：未在 {node} 上验证新参数：{why}",
     "needs-root": "该用户无权运行代理",
     "older-release": "有节点运行较早的版本",
-    "storage-in-use": "测试可能在故障转移期间继续占用 {resource} 的磁盘",
     "not-running": "该资源未在该节点上运行",
     "fails-alike": "使用当前参数时 validate-all 同样失败（{why}）",
     "too-slow": "validate-all 未在 {seconds} 秒内完成",

@@ -36,7 +36,6 @@ SENTENCES: Mapping[str, str] = {
     "not-validated": "{resource}: the new parameters were not validated on {node}: {why}",
     "needs-root": "this user may not run agents",
     "older-release": "a node runs an earlier release",
-    "storage-in-use": "a test could keep the disk of {resource} in use during a failover",
     "not-running": "it does not run there",
     "fails-alike": "validate-all fails with the present parameters too ({why})",
     "too-slow": "validate-all did not finish within {seconds} s",
