@@ -62,7 +62,10 @@ def filter_incidents(incidents: Iterable[Incident], visible_cib: Cib, resources:
         yield replace(
             incident,
             cause=incident.cause if facts[0] is incident.cause_fact else IncidentCause.UNKNOWN,
-            facts=tuple(_without_texts(fact, reasons.get((fact.key, str(fact.rc)), "")) for fact in facts),
+            facts=tuple(
+                _without_texts(_limit_sides(fact, nodes, resources), reasons.get((fact.key, str(fact.rc)), ""))
+                for fact in facts
+            ),
             change=None,
             interruptions=tuple(gaps),
             unfenced_nodes=tuple(node for node in incident.unfenced_nodes if node in nodes),
@@ -70,10 +73,19 @@ def filter_incidents(incidents: Iterable[Incident], visible_cib: Cib, resources:
         )
 
 
+def _limit_sides(fact: Fact, nodes: set[str], resources: Collection[str]) -> Fact:
+    if not all(nodes.issuperset(side.nodes) for side in fact.sides):
+        return replace(fact, sides=())
+    sides = (replace(side, started=tuple(name for name in side.started if name in resources)) for side in fact.sides)
+    return replace(fact, sides=tuple(sides))
+
+
 def _without_texts(fact: Fact, visible_reason: LocalizedText) -> Fact:
     bare = replace(fact, reason_text="", reason_message="", agent_output="", actor="", key="", onset=None, signal=None)
     if fact.kind is FactKind.NODE_LOST:
         return replace(bare, actor=fact.actor)
+    if fact.kind is FactKind.CLUSTER_RESTARTED:  # Its reason names only its nodes.
+        return replace(bare, reason_message=fact.reason_message)
     if fact.kind is FactKind.ACTION_FAILED and visible_reason:
         return clean_fact(replace(bare, reason_text=in_words(visible_reason), reason_message=visible_reason))
     if fact.kind is FactKind.ACTION_FAILED:
