@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from quorate.core import events as ev
+from quorate.core.arbitration.own_carrier import CarrierView
 from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.incidents.availability import AvailabilityTracker
 from quorate.core.incidents.bounds import clean_fact
@@ -22,7 +23,7 @@ from quorate.model.addresses.reports import TROUBLE_ATTRIBUTE_PREFIX
 from quorate.model.agents.results import result_message
 from quorate.model.cib import status
 from quorate.model.cib.handovers import is_reloading
-from quorate.model.cib.holdings import numeric_attribute
+from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, numeric_attribute
 from quorate.model.cib.update_marks import UPDATE_SET_ID
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, SELF_FENCING_DEVICE
@@ -76,13 +77,17 @@ class LiveFactReader:
         }
         self._watched, self.companions = {}, {}
 
-    def list_losses(self, event: group.ViewChanged, now: int) -> Iterator[Fact]:
+    def list_losses(self, event: group.ViewChanged, carrier: CarrierView, now: int) -> Iterator[Fact]:
         cluster, view = self._cluster, event.view
         if cluster.configuration.node_id not in view.members:
             self.lose_sight(now)
         self.losses.local_node, self.losses.token_ns = cluster.node, cluster.configuration.token_ms * MILLISECOND
         stayed = set(map(cluster.configuration.name_of, view.transitional))
         self.companions = {name: number for name, number in self.companions.items() if name in stayed}
+        name_of, promised = cluster.configuration.name_of, cluster.promises.records.get(cluster.node)
+        side = self.losses.describe_side(view, name_of, carrier, now)
+        if len(side.nodes) == 1 and promised is not None and promised.promise.has_watchdog:
+            side = replace(side, has_watchdog=True)
         for node_id, was_member in list(self._watched.items()):
             name = cluster.configuration.name_of(node_id)
             record = cluster.state.nodes.get(name)
@@ -96,7 +101,7 @@ class LiveFactReader:
             del self._watched[node_id]
             if node_id in view.nodes:
                 self._watched[node_id] = False
-            fact = self.losses.describe_loss(event, node_id, cluster.configuration.name_of, now + self.offset_ns, now)
+            fact = self.losses.describe_loss(event, node_id, name_of, now + self.offset_ns, now, side)
             self._seen_at[name] = self.losses.replaced_after.get(name, fact.last_healthy_at - self.offset_ns)
             is_alive = fact.is_alive or is_reloading(cluster.state.cib, name)
             if record.presence is not Presence.DOWN:  # The silence of a fenced node is no news.
@@ -150,6 +155,8 @@ class LiveFactReader:
                 )
             self._watched[hello.node_id], self._boot_ids[name] = True, hello.boot_id
             self.losses.replaced_after.pop(name, None)
+        for element in cluster.state.cib.status.iterfind(f"node_state[@{HOLDING_ATTRIBUTE}]"):  # Its services ran on.
+            self._boot_ids.setdefault(element.get("uname", ""), element.get(HOLDING_ATTRIBUTE, ""))
         self.companions = {name: hello.incarnation for name, hello in hellos.items()}
         self._note_configuration()
         return facts
