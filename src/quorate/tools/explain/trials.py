@@ -323,7 +323,7 @@ def _promotion_preferences(decision: promotion.Promotion) -> Iterator[_Candidate
     for rating in decision.instances:
         if rating.verdict == "possible" and _agent_score(rating) >= 0:
             name, score = decision.resource, weakest.score - rating.score + 1
-            remedy = f"crm_resource --move --resource {name} --promoted --node {rating.node}"
+            remedy = f"crm resource move {name} {rating.node}"
             if _agent_score(rating) < _agent_score(weakest):
                 remedy = f"its agent rates that instance lower, so check its data first: {remedy}"
             edit = changes.preference_edit(name, rating.node, score, role="Promoted")

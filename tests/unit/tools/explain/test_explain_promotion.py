@@ -94,7 +94,9 @@ def test_a_tie_keeps_the_primary_and_stickiness_does_not_count():
     assert [cause["kind"] for cause in by_node["n1"]["because"]] == ["promotion", "promotion-stickiness"]
     assert by_node["n2"]["because"][-1]["kind"] == "promotion-tie"
     [move] = switchovers(root)
-    assert (move["score"], move["remedy"]) == (1, "crm_resource --move --resource dbs --promoted --node n2")
+    assert (move["score"], move["remedy"]) == (1, "crm resource move dbs n2")
+    moved = '<rsc_location id="cli-prefer-dbs" rsc="dbs" role="Started" node="n2" score="INFINITY"/>'
+    assert ratings(pair(moved, ("10", "10"), resource_stickiness=50))["n2"]["verdict"] == "chosen"
 
 
 def test_a_move_to_an_instance_that_its_agent_rates_lower_has_a_warning():
