@@ -73,6 +73,7 @@ class DisplayOptions(msgspec.Struct, kw_only=True):
     only_resource: str | None = None  # a name or a tag
     # Scripts search the output for names and states, so they get none of the sentences that quorate adds.
     is_for_script: bool = False
+    is_on_terminal: bool = False
 
     def has_section(self, section: str) -> bool:
         return section in self.sections

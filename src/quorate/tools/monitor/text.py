@@ -130,7 +130,7 @@ def _write_summary(status: ClusterStatus, writer: ListWriter) -> None:
     options, summary = status.options, summarize_cluster(status)
     writer.begin_section("Cluster Summary")
     if options.has_section("stack"):
-        program = "Pacemaker" if options.is_for_script else "quorate"  # Scripts may look for Pacemaker's words.
+        program = "quorate" if options.is_on_terminal else "Pacemaker"  # Scripts may look for Pacemaker's words.
         running_text = f" ({program} is running)" if summary.pacemaker_running else ""
         writer.add_item(f"Stack: {summary.stack}{running_text}")
     if summary.dc is None:  # never hidden

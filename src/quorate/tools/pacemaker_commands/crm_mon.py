@@ -188,6 +188,7 @@ def _run(call: Invocation, parsed: ParsedArgs) -> int:
         return _report_failure(call, output_format, failure)
     is_on_terminal = call.out_is_tty and parsed.get("output-to") in (None, "-")
     display_options.is_for_script = not (is_on_terminal or "verbose" in parsed or output_format == "html")
+    display_options.is_on_terminal = is_on_terminal
     can_refresh = call.interactive and not is_offline(call)
     is_one_shot = (
         not can_refresh

@@ -519,11 +519,7 @@ def _pair_names(element: Element) -> set[str]:
 
 def _prepend_comments(element: Element, comments: tuple[str, ...]) -> None:
     for text in reversed(comments):
-        if "--" not in text:
-            clean_text = "".join(
-                char if char.isprintable() or char == "\t" else "?" for char in text
-            )  # only characters that XML can hold
-            element.insert(0, etree.Comment(clean_text))
+        element.insert(0, etree.Comment(text))
 
 
 def _serialize(element: Element) -> bytes:

@@ -317,9 +317,8 @@ def test_banners_are_at_the_top_and_fencing_at_the_end(tmp_path: Path) -> None:
         manager.fences = (fence(1, "success"), fence(2, "failed"), fence(3, "pending"), fence(4, "success"))
         out = run(tmp_path, "-1V")
         assert out.startswith(
-            "!! FENCING IS DISABLED\n!! no arbiter\n\nCluster Summary:\n  * Stack: corosync (quorate is running)\n"
+            "!! FENCING IS DISABLED\n!! no arbiter\n\nCluster Summary:\n  * Stack: corosync (Pacemaker is running)\n"
         )
-        assert "  * Stack: corosync (Pacemaker is running)\n" in run(tmp_path, "-1")
         assert (
             f"Failed Fencing Actions:\n  * reboot of node2 by node1 for controller@node1 failed (no power) at "
             f"{formatting.format_iso_time(NOW + 2)}"
@@ -515,3 +514,15 @@ def test_the_console_lists_a_cancelled_fencing_in_its_place() -> None:
     )
     reply = protocol.StatusReply(serial=1, fences=(failed, successful), cancelled_fences=(cancelled,))
     assert [entry.state for entry in fencing_history(reply)] == ["success", "cancelled", "failed"]
+
+
+@pytest.mark.parametrize("command", ["crm_mon -1", "crm status"])
+@pytest.mark.parametrize(("is_terminal", "program"), [(True, "quorate"), (False, "Pacemaker")])
+def test_only_scripts_are_told_that_pacemaker_runs(
+    tmp_path: Path, command: str, is_terminal: bool, program: str
+) -> None:
+    call, out, _ = capturing_invocation(*command.split(), environ={"QUORATE_RUN": str(tmp_path)})
+    call.out_is_tty = is_terminal
+    with FakeManager(str(tmp_path)):
+        assert pacemaker_commands.execute(call) == 0
+    assert f"Stack: corosync ({program} is running)" in out.getvalue()
