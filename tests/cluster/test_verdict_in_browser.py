@@ -68,7 +68,7 @@ def test_check_now_finds_a_broken_configuration_and_its_repair(lab: LiveLab) -> 
         page = browser.new_page()
         page.set_default_timeout(3 * PATIENCE_SECONDS * 1000)
         log_in(page, lab, "n1")
-        assert "Ready web" in check_now()
+        assert "Ready web" in check_now() and "Compared: " in page.inner_text("main")
         run_on(lab, NODES, BREAK)
         assert "Not ready web" in check_now() and answer(lab) == "not-ready"
         assert "NOT READY for web" in text_of("/", ".verdict h1") and not page.locator(".verdict.ok").count()

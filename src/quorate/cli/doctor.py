@@ -12,6 +12,7 @@ import click
 import msgspec
 
 from quorate.analysis.drill.for_doctor import MONITORING_TIMEOUT_S, TIMEOUT_S, with_node_comparison
+from quorate.analysis.drill.renewal import renew_verdict
 from quorate.analysis.drill.verdict import judge_and_publish
 from quorate.base.locations import config_path
 from quorate.diagnosis.doctor import FINDING_CODES, examine_cluster, explanation_of
@@ -26,6 +27,7 @@ from quorate.tools.doctor import text
 from quorate.tools.doctor.console_report import build_report
 from quorate.tools.doctor.gathering import gather_facts
 from quorate.tools.doctor.verdict_text import format_brief_failover
+from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import invocation_from_process
 
 BRIEF_VERDICT_NODES_MAX = 8  # The verdict predicts the loss of each node, which takes many seconds with 32.
@@ -48,8 +50,16 @@ BRIEF_VERDICT_NODES_MAX = 8  # The verdict predicts the loss of each node, which
 @click.option("--codes", is_flag=True, help="List all possible findings.")
 @click.option("--for-console", is_flag=True, hidden=True, help="Print the report for the web console.")
 @click.option("--reuse", is_flag=True, hidden=True, help="Reuse a recent comparison of the nodes.")
+@click.option("--renew", is_flag=True, hidden=True, help="Only renew the verdict on a failover, if that is due.")
 def doctor(
-    config: str | None, file: str | None, as_json: bool, brief: bool, codes: bool, for_console: bool, reuse: bool
+    config: str | None,
+    file: str | None,
+    as_json: bool,
+    brief: bool,
+    codes: bool,
+    for_console: bool,
+    reuse: bool,
+    renew: bool,
 ) -> int:
     """Show whether a failover will work, what this cluster needs to be safe, and what to do.
 
@@ -59,8 +69,10 @@ def doctor(
         width = max(map(len, FINDING_CODES))
         click.echo("\n".join(f"{code:<{width}}  {in_words(explanation_of(code))}" for code in FINDING_CODES))
         return 0
-    if for_console:
+    if for_console or renew:
         os.nice(10)
+    if renew:
+        return _renew(config)
     try:
         collected_data = gather_facts(config_path(config), None if file is None else _read_cib(file), os.environ)
     except SettingsError as error:
@@ -113,6 +125,15 @@ def doctor(
         report = mask_commands(report)
         click.echo(colourize(report, text.COLOURS) if invocation.uses_colour else report)
     return text.exit_code(diagnosis, collected_data)
+
+
+def _renew(config: str | None) -> int:
+    try:
+        renew_verdict(config_path(config))
+    except (CommandFailed, SettingsError, CibError, OSError) as error:
+        click.echo(str(error), err=True)
+        return text.EXIT_UNKNOWN
+    return 0
 
 
 def _read_cib(file: str) -> Cib:

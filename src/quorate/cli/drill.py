@@ -23,7 +23,13 @@ import click
 import msgspec
 
 from quorate.analysis.drill import check_verdict, text
-from quorate.analysis.drill.check import ReadinessCheckResult, check_readiness, store_result
+from quorate.analysis.drill.check import (
+    ReadinessCheckResult,
+    check_readiness,
+    compare_nodes,
+    complete_check,
+    store_result,
+)
 from quorate.analysis.drill.plan_text import format_plan, format_plan_json
 from quorate.analysis.drill.services import (
     DrilledService,
@@ -196,12 +202,13 @@ def _connect() -> Iterator[ClusterSnapshot]:
 
 def _run_check(cluster: ClusterSnapshot, names: tuple[str, ...], is_json: bool) -> int:
     set_step("Asking the nodes whether they could start the services")
-    check_result = check_readiness(cluster.environ, cluster.status, cluster.cib, names)
+    comparison = compare_nodes(cluster.environ, cluster.status, cluster.cib, names)
+    check_result = complete_check(cluster.environ, cluster.status, cluster.cib, comparison)
     nodes_without_result = store_result(cluster.environ, check_result) if check_result.services else ()
     set_step("Checking whether the cluster would move them")
     try:
         failover = check_verdict.judge_checked_services(
-            config_path(None), cluster.environ, check_result, is_partial=bool(names)
+            config_path(None), cluster.environ, comparison, is_partial=bool(names)
         )
     except SettingsError as error:
         raise CommandFailed(Exit.CONFIG, str(error.problems[0])) from None

@@ -1,6 +1,6 @@
 """Keeps the verdict on a failover current, so that the status, the metrics and the alerts need nobody to ask.
 
-The DC's service starts `analysis/drill/renewal` once the cluster has settled after a change, and when the verdict is
+The DC's service starts `quorate doctor --renew` once the cluster has settled after a change, and when the verdict is
 old. That program does the work and exits. This module loads neither the scheduler nor the doctor.
 """
 
@@ -113,7 +113,7 @@ class VerdictRenewer:
 
     def _renew(self) -> str:
         """Run the program, and return why it has failed, or ""."""
-        argv = python.module("quorate.analysis.drill.renewal", str(self._config))
+        argv = python.command_argv("doctor", "--renew", "--config", str(self._config))
         try:
             result = programs.run(argv, environ=os.environ, seconds=_RUN_SECONDS_MAX, bytes_max=None)
         except (programs.NotChecked, OSError) as error:

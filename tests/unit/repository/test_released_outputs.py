@@ -17,6 +17,7 @@ CORRECTIONS = {
     r" (reasons\.rc|reasons\.rc-why|why\.fail-count)$": "They repeated another cause, and the manual said to skip them.",
     r"/why \.nodes\.reasons\.text\.said\.fields why\.banned-by-failure$": "It was nested only in such a repetition.",
     r"\.former_said ": "It was the text for such a repetition.",
+    r"/status \.failover\.text\.said verdict\.unchecked$": "The status alone now shows that no node could take over.",
 }
 
 

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from quorate.diagnosis.doctor import examine_cluster
 from quorate.diagnosis.doctor.failover_verdict import FailoverVerdict
 from quorate.diagnosis.doctor.verdict_sentences import arrange_verdict
+from quorate.model.encoding.untrusted import decode_json
 from quorate.model.masking.masks import mask_commands
 from quorate.model.state.failover_verdict import FailoverAnswer
 from quorate.model.words import in_words
@@ -27,17 +28,16 @@ from .verdict import judge_and_publish
 
 
 def judge_checked_services(
-    config: Path, environ: Mapping[str, str], result: ReadinessCheckResult, *, is_partial: bool
+    config: Path, environ: Mapping[str, str], comparison: ReadinessCheckResult, *, is_partial: bool
 ) -> FailoverVerdict:
-    """Publish the verdict on all services, and return that on those of `result`. Raises SettingsError."""
+    """Publish the verdict on all services, and return that on those of `comparison`. Raises SettingsError."""
     gathered = gather_facts(config, None, environ)
     if is_partial:  # A service also needs those that it follows.
         gathered = with_node_comparison(gathered, environ, is_polled=False)
-    else:  # The doctor has findings of its own about what starts at boot.
-        problems = tuple(one for one in result.problems if not one.localized_message.code.startswith("boot."))
-        gathered = with_comparison_result(gathered, replace(result, problems=problems), result.at)
+    else:
+        gathered = with_comparison_result(gathered, comparison)
     failover = judge_and_publish(gathered, examine_cluster(gathered.facts))
-    names = {service.id for service in result.services}
+    names = {service.id for service in comparison.services}
     return replace(failover, services=tuple(entry for entry in failover.services if entry.service in names))
 
 
@@ -52,7 +52,7 @@ def format_check(result: ReadinessCheckResult, failover: FailoverVerdict) -> lis
 
 
 def format_json(result: ReadinessCheckResult, failover: FailoverVerdict) -> str:
-    fields = json.loads(text.format_json(result))
+    fields = decode_json(text.format_json(result).encode(), dict[str, object])
     fields |= {"verdict": _format_summary(result, failover), "failover": failover_as_dict(failover)}
     return json.dumps(fields, indent=2, ensure_ascii=False)
 

@@ -51,9 +51,15 @@ def with_node_comparison(
     recent_verdict = _recent_verdict(facts.cib, status, facts.now) if is_polled else None
     if not is_for_verdict:
         recent_verdict = StoredVerdict(checked_at=facts.now, stored_at=facts.now, state_digest=0)
-    compared_at = facts.now if recent_verdict is None else recent_verdict.checked_at
+    earlier = (
+        None
+        if recent_verdict is None
+        else NodeComparison(at=recent_verdict.checked_at, nodes=responders, coverage=recent_verdict.coverage)
+    )
     if not (names := _services_to_compare(gathered, facts.cib, recent_verdict)):
-        return replace(gathered, facts=replace(facts, comparison=NodeComparison(at=compared_at, nodes=responders)))
+        return replace(
+            gathered, facts=replace(facts, comparison=earlier or NodeComparison(at=facts.now, nodes=responders))
+        )
     # The sandbox of a test keeps the file systems busy, and could delay a stop.
     if _is_busy(facts.cib, status, facts.now):
         return _without_comparison(gathered, "actions are in progress")
@@ -63,15 +69,22 @@ def with_node_comparison(
         result = compare_nodes(environ, status, facts.cib, names, timeout_s=timeout_s)
     except CommandFailed as failure:
         return replace(gathered, uninspected=(*gathered.uninspected, f"{_NOT_COMPARED}: {failure.message}"))
-    return with_comparison_result(_store_failures(gathered, environ, result), result, compared_at)
+    return with_comparison_result(_store_failures(gathered, environ, result), result, earlier)
 
 
-def with_comparison_result(gathered: GatheredFacts, result: ReadinessCheckResult, compared_at: int) -> GatheredFacts:
-    """Return the facts with the result of a comparison, of which the oldest part is from `compared_at`."""
+def with_comparison_result(
+    gathered: GatheredFacts, result: ReadinessCheckResult, earlier: NodeComparison | None = None
+) -> GatheredFacts:
+    """Return the facts with the result of a comparison. `earlier` stands for the services that it has left out."""
     facts, cluster = gathered.facts, gathered.facts.running_cluster
     responders = () if cluster is None else (cluster.status.node, *cluster.peers)
     silent_nodes = sorted({*responders} - {*result.nodes})
-    comparison = NodeComparison(at=compared_at, nodes=result.nodes, skipped_checks=tuple(_skipped_checks(result)))
+    comparison = NodeComparison(
+        at=facts.now if earlier is None else earlier.at,
+        coverage=result.coverage() if earlier is None else earlier.coverage,
+        nodes=result.nodes,
+        skipped_checks=tuple(_skipped_checks(result)),
+    )
     return replace(
         gathered,
         facts=replace(facts, readiness_problems=result.problems, comparison=comparison),

@@ -1,23 +1,17 @@
-"""The program that renews the verdict on a failover if that is due. `peer_requests/renewal` starts it.
-
-Its argument is the settings file. It exits with 1 and a message if it cannot check.
-"""
+"""Renews the verdict on a failover if that is due, for `quorate doctor --renew`. `peer_requests/renewal` starts that."""
 
 from __future__ import annotations
 
 import os
-import sys
 from pathlib import Path
 
 from quorate.base.local_time import local_now
 from quorate.diagnosis.doctor import examine_cluster
-from quorate.model.cib import Cib, CibError
+from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.messages.peer_requests import BACKGROUND_VARIABLE
-from quorate.model.settings import SettingsError
 from quorate.tools.client import Connection
 from quorate.tools.doctor.gathering import gather_facts
-from quorate.tools.failure import CommandFailed
 from quorate.tools.node.node_files import read_settings
 
 from .for_doctor import is_verdict_complete, with_node_comparison
@@ -33,11 +27,3 @@ def renew_verdict(config: Path) -> None:
     environ = {**os.environ, BACKGROUND_VARIABLE: "1"}
     gathered = with_node_comparison(gather_facts(config, None, environ), environ, is_polled=True)
     judge_and_publish(gathered, examine_cluster(gathered.facts))
-
-
-if __name__ == "__main__":
-    os.nice(10)
-    try:
-        renew_verdict(Path(sys.argv[1]))
-    except (CommandFailed, SettingsError, CibError, OSError) as error:
-        sys.exit(str(error))

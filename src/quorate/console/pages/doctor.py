@@ -119,7 +119,10 @@ def _failover_section(i18n: Localizer, report: DoctorReport) -> Element | None:
         return None
     warning = element("p", element("strong", i18n("verdict.unprotected"))) if report.is_unprotected else None
     cards = [_failover_card(i18n, verdict) for verdict in report.failover]
-    return section(i18n("verdict.question"), warning, element("ol", cards, class_="history findings"), name="failover")
+    coverage = element("p", _localize(i18n, report.coverage), class_="soft") if report.coverage else None
+    return section(
+        i18n("verdict.question"), warning, element("ol", cards, class_="history findings"), coverage, name="failover"
+    )
 
 
 def _failover_card(i18n: Localizer, verdict: ReportedFailover) -> Element:

@@ -22,6 +22,7 @@ from quorate.model.messages import protocol
 from quorate.model.messages.peer_requests import MachineProblem as MachineProblem
 from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
 from quorate.model.self_fencing.promises import has_feeder
+from quorate.model.sentences import Sentence
 from quorate.model.settings import Settings
 from quorate.model.settings.token_beyond_pace import pace_limit_ms
 from quorate.model.state.drills import DrillRecord, ReadinessProblem
@@ -95,6 +96,7 @@ class NodeComparison(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...] = ()  # the nodes that took part
     skipped_checks: tuple[SkippedCheck, ...] = ()
     obstacle: str = ""  # why there was no comparison
+    coverage: Sentence | None = None  # what was compared
 
 
 class DoctorFacts(msgspec.Struct, frozen=True, kw_only=True):

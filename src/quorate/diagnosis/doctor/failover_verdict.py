@@ -20,7 +20,7 @@ from quorate.diagnosis.prediction import leader_keys, resources_following
 from quorate.model.agents.kinds import holds_data
 from quorate.model.cib.off_hours import OffHours
 from quorate.model.fencing.agents import can_stop_node
-from quorate.model.sentences import LocalizedText, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.state.failover_verdict import FailoverAnswer
 
 from .cluster_states import is_service, primitives_of
@@ -76,6 +76,7 @@ class FailoverVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
     services: tuple[ServiceVerdict, ...] = ()
     is_unprotected: bool = False  # The cluster has several nodes, and nothing that stops one of them after a split.
+    coverage: Sentence | None = None  # What was compared. None if the nodes were not.
 
 
 NO_VERDICT = FailoverVerdict()
@@ -99,6 +100,7 @@ def judge_failover(
             sorted(verdicts, key=lambda verdict: (verdict.answer.rank, verdict.overlap is not Overlap.POSSIBLE))
         ),
         is_unprotected=is_unprotected,
+        coverage=facts.comparison.coverage,
     )
 
 

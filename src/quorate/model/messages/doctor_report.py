@@ -44,4 +44,5 @@ class DoctorReport(msgspec.Struct, frozen=True, kw_only=True):
     uninspected: tuple[str, ...] = ()
     unmeasured: tuple[str, ...] = ()
     failover: tuple[ReportedFailover, ...] = ()
+    coverage: Translations | None = None  # What was compared for the verdict.
     is_unprotected: bool = False  # Nothing protects the cluster against split brain.

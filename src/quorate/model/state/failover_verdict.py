@@ -11,6 +11,7 @@ import enum
 import msgspec
 
 from quorate.model.encoding.decoding import decoded
+from quorate.model.sentences import Sentence
 
 ATTRIBUTE = "#failover-verdict"
 SERVICES_MAX = 300  # Only the worst are kept, so that the attribute stays small.
@@ -48,6 +49,7 @@ class StoredVerdict(msgspec.Struct, frozen=True, kw_only=True):
     stored_at: int
     state_digest: int  # This identifies the state of the cluster for which the answers hold.
     services: tuple[StoredServiceVerdict, ...] = ()
+    coverage: Sentence | None = None  # What was compared.
     is_tested: bool = False  # The comparison included the services' own tests. That of 0.5.0 may not have.
     # The primitives that a node could not start, each with that node, and those of them that only a test has shown.
     failing_starts: tuple[tuple[str, str], ...] = ()

@@ -16,7 +16,7 @@ from quorate.model.messages.doctor_report import (
     SeverityName,
     Translations,
 )
-from quorate.model.sentences import LocalizedText, Sentence
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import LANGUAGES, can_localize, in_words
 
 from .gathering import GatheredFacts
@@ -33,6 +33,7 @@ def build_report(
         uninspected=tuple(map(mask_secrets, gathered.uninspected)),
         unmeasured=(*map(mask_secrets, gathered.unchecked), *format_unmeasured(gathered.unmeasured)),
         failover=tuple(map(_reported_failover, arrange_verdict(failover))),
+        coverage=failover.coverage and _translate(say("verdict.coverage", what=failover.coverage)),
         is_unprotected=failover.is_unprotected,
     )
 

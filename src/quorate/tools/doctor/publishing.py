@@ -40,6 +40,7 @@ def condense_verdict(facts: DoctorFacts, verdict: FailoverVerdict) -> StoredVerd
             )
             for service in verdict.services
         ),
+        coverage=verdict.coverage,
         is_tested=True,
         failing_starts=list_failing_starts(facts.readiness_problems),
         failing_tests=list_failing_starts(

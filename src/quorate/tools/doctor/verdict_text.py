@@ -44,6 +44,8 @@ def format_failover(verdict: FailoverVerdict, findings: Sequence[Finding], width
                 shown_findings.append(gap.finding)
         if (hidden_count := len(paragraph.gaps) - SHOWN_GAPS_MAX) > 0:
             lines.append(f"     `quorate doctor --json` lists {hidden_count} more.")
+    if verdict.coverage is not None:
+        lines += wrap_paragraph(_sentence(say("verdict.coverage", what=verdict.coverage)), width, "  ")
     return [*lines, ""]
 
 
@@ -85,6 +87,7 @@ def _sentence(message: LocalizedText, end: str = ".") -> str:
 def failover_as_dict(verdict: FailoverVerdict) -> dict[str, Any]:
     return {
         "unprotected": verdict.is_unprotected,
+        "compared": None if verdict.coverage is None else in_words(verdict.coverage),
         "services": [
             {
                 "service": service.service,

@@ -83,6 +83,7 @@ def test_a_poll_reuses_a_comparison_for_an_hour(nodes):
     nodes.run_doctor(is_polled=True)
     assert nodes.run_doctor(is_polled=True, after_s=3599) == "ready"
     assert not nodes.requests and nodes.verdict.checked_at == NOW
+    assert nodes.verdict.coverage.code.startswith("readiness.")
     nodes.run_doctor(is_polled=True, after_s=3600)
     assert nodes.requests == {(SERVICES, True)} and nodes.verdict.checked_at == NOW + 3600
 

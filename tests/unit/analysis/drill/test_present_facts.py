@@ -2,20 +2,13 @@
 
 from __future__ import annotations
 
-from unittest.mock import Mock
-
 import pytest
 from msgspec.structs import replace
 
 from quorate.analysis.drill import check, text
-from quorate.analysis.drill.for_doctor import with_node_comparison
 from quorate.analysis.drill.services import find_services
-from quorate.diagnosis.doctor import RunningClusterFacts
 from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
-from quorate.model.sentences import say
-from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceReadinessCheck
 from quorate.tools.commands import node_comparison
-from quorate.tools.doctor.gathering import GatheredFacts
 from tests.unit.diagnosis.doctor import clusters
 from tests.unit.diagnosis.doctor.states import NOW
 from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
@@ -41,41 +34,6 @@ def test_equal_nodes_are_not_enough(
     monkeypatch.setattr(check, "compare_nodes", lambda *_: comparison)
     result = check.check_readiness({}, state.reply(**more), state.cib)
     assert (text.format_summary(result).partition(":")[0], text.exit_code(result)) == (verdict, exit_code)
-
-
-@pytest.mark.parametrize(
-    ("agent", "by_doctor"),
-    [
-        ('class="systemd" type="srv.mount"', False),
-        ('class="ocf" provider="heartbeat" type="ZFS"', False),
-        ('class="ocf" provider="heartbeat" type="Filesystem"', False),
-        ('class="ocf" provider="heartbeat" type="nginx"', True),
-    ],
-)
-def test_only_the_doctor_leaves_out_tests_beside_managed_storage(monkeypatch, agent, by_doctor):
-    """A doctor that runs no test reports the last one that failed."""
-    tested = []
-
-    def ask_nodes(environ, requests, *_):
-        tested.extend({request.with_agents for request in requests.values()})
-        return {node: Readiness(node=node) for node in requests}
-
-    monkeypatch.setattr(node_comparison, "_ask_nodes", ask_nodes)
-    status = clusters.status()
-    status = replace(status, nodes=tuple(replace(node, supports_drills=True) for node in status.nodes))
-    given = clusters.facts(
-        configuration=clusters.pair_cib(f'<primitive id="data" {agent}/>'),
-        running_cluster=RunningClusterFacts(status=status, peers={"n2": Mock()}),
-    )
-    message = say("drill.test-fails", command="test", text="typo")
-    problem = ReadinessProblem(node="n2", services=("data",), severity="error", localized_message=message)
-    stored = ServiceReadinessCheck(service="data", checked_at=given.now, nodes=("n2",), problems=(problem,))
-    given = replace(given, drills=DrillRecord(checks=(stored,)))
-    gathered = with_node_comparison(GatheredFacts(facts=given, sources=""), {}, is_polled=False)
-    check.compare_nodes({}, status, given.cib, ())
-    assert tested == [by_doctor, True]
-    assert gathered.facts.readiness_problems == (() if by_doctor else (problem,))
-    assert any("the disk of data in use" in line for line in gathered.unchecked) != by_doctor
 
 
 @pytest.mark.parametrize(

@@ -36,6 +36,7 @@ SENTENCES: Mapping[str, str] = {
     "hours-ago": "{count} 小时前",
     "days-ago": "{count} 天前",
     "question": "故障切换能成功吗？",
+    "coverage": "已比较：{what}。详情见 `quorate drill --check`",
     "answer-ready": "就绪",
     "answer-at-risk": "有风险",
     "answer-unknown": "未知",

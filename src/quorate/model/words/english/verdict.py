@@ -46,6 +46,7 @@ SENTENCES: Mapping[str, str] = {
     "`quorate doctor`",
     # The doctor's report.
     "question": "Will a failover work?",
+    "coverage": "Compared: {what}. `quorate drill --check` has the details",
     "answer-ready": "Ready",
     "answer-at-risk": "At risk",
     "answer-unknown": "Unknown",
