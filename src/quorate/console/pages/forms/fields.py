@@ -7,6 +7,8 @@ from urllib.parse import quote
 
 import msgspec
 
+from quorate.model.sentences import Sentence
+
 from ...configuration_values import InheritedValue, Parameter
 from ...web.elements import AttributeValue, Child, Element, element
 from ..language import Localizer
@@ -22,6 +24,7 @@ class FormFields(msgspec.Struct, frozen=True):
     shown: FormValues
     changes: FormValues
     inherited: Mapping[str, InheritedValue] = {}  # What applies if a field is empty.
+    notes: Mapping[str, Sentence] = {}  # What somebody else has done to a field that the user has changed too.
 
     def value(self, field: str) -> str:
         return self.changes.get(field, self.shown.get(field, ""))
@@ -42,10 +45,18 @@ class FormFields(msgspec.Struct, frozen=True):
             element("option", choice or empty_label or "\u2014", value=choice, selected=choice == value)
             for choice in dict.fromkeys(("", *choices, value))
         ]
-        return element("select", options, id=_html_id(field), name=field, **attributes)
+        # After Back, a browser would otherwise restore old choices, by their position, into a form with newer values.
+        return element("select", options, id=_html_id(field), name=field, autocomplete="off", **attributes)
 
     def labelled(self, field: str, label: Child, control: Element, *help_texts: Child) -> Element:
-        return element("div", element("label", label, for_=_html_id(field)), control, *help_texts, class_="field")
+        note = None
+        if field in self.notes:
+            note = element(
+                "p", self.i18n.message(self.notes[field]), id=f"{_html_id(field)}-note", class_="note warning"
+            )
+            control.set("aria-describedby", note.get("id", ""))
+        label_element = element("label", label, for_=_html_id(field))
+        return element("div", label_element, control, note, *help_texts, class_="field")
 
     def parameter(self, prefix: str, parameter: Parameter) -> Element:
         i18n, field = self.i18n, prefix + parameter.name

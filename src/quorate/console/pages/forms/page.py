@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
+from typing import cast
 
 import msgspec
 
@@ -13,12 +15,15 @@ from quorate.model.options import (
     PRIMITIVE_OPTIONS,
     RESOURCE_OPTIONS,
 )
+from quorate.model.sentences import Field, LocalizedText, Sentence
+from quorate.model.words import in_words
 from quorate.tools.shell.language.constraints import ACTIONS, ORDER_KINDS
 
 from ...cluster import RequestRefused
 from ...configuration_values import Agent, Definition, Definitions, Inheritance
 from ...reading.agents import FENCE_PREFIX, describe_options
 from ...reading.definitions import DEFAULTS_SET_IDS, LEVEL_INDEXES
+from ...values import Text
 from ...web.elements import Child, Element, element
 from .. import paths
 from ..configuration import NEW_TITLES, SECTION_TITLES, definition_text, draft_note
@@ -68,6 +73,7 @@ _ATTRIBUTE_CHOICES: Mapping[str, Sequence[str]] = {
     "kind": ORDER_KINDS,
     "symmetrical": ("true", "false"),
 }
+_ELEMENT_ID = re.compile(r"<[\w-]+ id='([^']*)'>")
 _SPARE_MEMBER_ROWS = 3
 _SPARE_LEVEL_ROWS = 4
 _COMMON_DEFAULTS = ("resource-stickiness", "migration-threshold", "failure-timeout", "timeout", "on-fail")
@@ -84,6 +90,7 @@ class Form(msgspec.Struct, frozen=True, kw_only=True):
     inheritance: Inheritance = Inheritance()
     shown: FormValues
     changes: FormValues
+    notes: Mapping[str, Sentence] = {}
     url: str
     title: str
 
@@ -92,7 +99,7 @@ def form_page(view: PageView, form: Form, refusal: RequestRefused | None = None)
     i18n, definition = view.i18n, form.definition
     groups = ((PARAMETER, form.inheritance.parameters), (META, form.inheritance.meta))
     inherited = {prefix + name: value for prefix, values in groups for name, value in values.items()}
-    fields = FormFields(i18n, form.shown, form.changes, inherited)
+    fields = FormFields(i18n, form.shown, form.changes, inherited, form.notes)
     has_page = bool(definition.id) and definition.kind in _RESOURCE_KINDS and not view.draft
     back_url = paths.resource(definition.id) if has_page else paths.configuration(view.draft)
     state = {SHOWN: msgspec.json.encode(form.shown).decode(), "agent": definition.agent}
@@ -145,8 +152,26 @@ def _agent_summary(view: PageView, form: Form) -> Element | None:
 
 
 def _refusal_note(view: PageView, refusal: RequestRefused) -> Element:
-    text = view.i18n("forms.rebased") if refusal.status == 412 else view.i18n.text(refusal.text)
+    text = view.i18n("forms.rebased") if refusal.status == 412 else view.i18n.text(_without_xml(refusal.text))
     return element("p", icon("error"), element("span", text, class_="lines"), class_="note error", role="alert")
+
+
+def _without_xml(text: Text) -> Text:
+    """Name the place of a problem by its id. The user of a form has never seen its XML element."""
+
+    def rewrite(message: Sentence) -> Sentence:
+        fields = {name: rewrite_field(field) for name, field in message.fields.items()}
+        if message.code == "flaws.at" and (match := _ELEMENT_ID.match(in_words(cast(LocalizedText, fields["place"])))):
+            fields["place"] = match[1]
+        return Sentence(message.code, fields)
+
+    def rewrite_field(field: Field) -> Field:
+        if isinstance(field, tuple):
+            return tuple(rewrite(item) if isinstance(item, Sentence) else item for item in field)
+        return rewrite(field) if isinstance(field, Sentence) else field
+
+    message = text.localized_text
+    return msgspec.structs.replace(text, localized_text=rewrite(message)) if isinstance(message, Sentence) else text
 
 
 def _name_section(fields: FormFields, form: Form) -> Element:
@@ -187,14 +212,19 @@ def _sections(view: PageView, fields: FormFields, form: Form) -> Child:
         )
         return element("div", fields.parameters(META, defaults), hint(i18n("forms.about-defaults")), class_="card")
     if kind not in _COMMON_META:
-        rows = [_attribute_field(view, fields, form, name) for name in form.definition.attributes]
+        names = [
+            name
+            for name in _ATTRIBUTE_LABELS
+            if name not in form.definition.attributes and ATTRIBUTE + name in form.changes
+        ]
+        rows = [_attribute_field(view, fields, form, name) for name in (*form.definition.attributes, *names)]
         return element("div", rows, class_="fields card") if rows else None
     parameters = form.agent.parameters if form.agent is not None else ()
     meta = describe_options(RESOURCE_OPTIONS if kind == "clone" else PRIMITIVE_OPTIONS, _COMMON_META[kind])
     return [
         _card(i18n("forms.members"), "members", _member_fields(fields, form)) if kind != "primitive" else None,
         _card(i18n("forms.parameters"), "parameters", fields.parameters(PARAMETER, parameters))
-        if parameters or form.definition.parameters
+        if parameters or any(field.startswith(PARAMETER) for field in (*form.shown, *form.changes))
         else None,
         _card(i18n("forms.operations"), "operations", _operation_fields(fields, form)) if kind == "primitive" else None,
         _card(i18n("forms.meta"), "meta", fields.parameters(META, meta)),
@@ -226,7 +256,9 @@ def _member_fields(fields: FormFields, form: Form) -> Child:
         if other.kind in (("primitive",) if is_group else ("primitive", "group"))
         and other.parent in ("", definition.id)
     ]
-    count = max(1, min(len(candidates), len(definition.members) + _SPARE_MEMBER_ROWS)) if is_group else 1
+    numbers = [field.removeprefix(MEMBER) for field in (*form.shown, *form.changes) if field.startswith(MEMBER)]
+    used_count = len(set(numbers))
+    count = max(1, used_count, min(len(candidates), used_count + _SPARE_MEMBER_ROWS)) if is_group else 1
     rows = [
         fields.labelled(
             f"{MEMBER}{number}",

@@ -12,7 +12,7 @@ from starlette.responses import RedirectResponse, Response
 from quorate.model.sentences import say
 
 from ...cluster import Cluster, Principal, RequestRefused
-from ...configuration_values import Definition, Edit, EditableKind, Edits, Inheritance
+from ...configuration_values import Definition, Definitions, Edit, EditableKind, Edits, Inheritance
 from ...live.visible_status import require_scope
 from ...reading.agents import FENCE_PREFIX
 from ...reading.definitions import CONSTRAINT_ATTRIBUTES
@@ -20,12 +20,13 @@ from ...web.guard import read_form
 from .. import paths
 from ..configuration import NEW_TITLES, SECTION_TITLES
 from ..document import PageView, html_response
+from .merging import MergedForm, merge_form
 from .page import DELETE_BUTTON_VALUE, Form, agent_choice_page, form_page
 from .submission import ATTRIBUTE, MEMBER, FormValues, changed_values, edit_of, form_values
 
 _AGENT_KINDS = ("resource", "fence-device")
 _SUGGESTED_SCORES = {"location": "100", "colocation": "INFINITY"}
-_NO_METADATA_STATUSES = (404, 409)
+_NO_METADATA_STATUSES = _UNUSABLE_DRAFT_STATUSES = (404, 409)
 
 
 class FormHandlers:
@@ -48,7 +49,8 @@ class FormHandlers:
                 return await self._stage(request, principal, Edits(edits=(edit,)))
             except RequestRefused as error:
                 refusal = error
-        view, agent = await self._view_for(request, principal), None
+        view, configuration, refusal = await self._read_configuration(request, principal, refusal)
+        agent = None
         if page_kind in _AGENT_KINDS:
             typed = (request.query_params if submitted is None else submitted).get("agent", "").strip()
             names = await self._cluster.agents(principal) if typed.count(":") == 0 else ()
@@ -73,7 +75,7 @@ class FormHandlers:
         )
         form = Form(
             definition=definition,
-            configuration=await self._cluster.definitions(principal, draft=view.draft),
+            configuration=configuration,
             inheritance=await self._inheritance(view, definition),
             agent=agent,
             shown={},
@@ -86,33 +88,35 @@ class FormHandlers:
     async def on_edit(self, request: Request, principal: Principal) -> Response:
         """Show or submit the form of an existing object.
 
-        After a refusal, the form has the present configuration with the user's changes on top, so that sending it again
-        does not undo what somebody else has changed in the meantime.
+        After a refusal, the form has the present configuration with the user's changes merged into it.
         """
         require_scope(principal, "configure")
-        name, refusal, changes = request.path_params["name"], None, {}
+        name, refusal, submitted = request.path_params["name"], None, None
         if request.method == "POST":
             submitted = await read_form(request)
-            changes = changed_values(submitted)
             is_deletion = submitted.get("do") == DELETE_BUTTON_VALUE
             edit = Edit(do="delete", id=name) if is_deletion else edit_of(submitted, name, None)
             try:
                 return await self._stage(request, principal, Edits(edits=(edit,), version=submitted.get("version", "")))
             except RequestRefused as error:
                 refusal = error
-        view = await self._view_for(request, principal)
-        configuration = await self._cluster.definitions(principal, draft=view.draft)
+        view, configuration, refusal = await self._read_configuration(request, principal, refusal)
         definition = next(
             (other for other in configuration.definitions if other.id == name and other.is_editable), None
         )
         if definition is None:
             raise RequestRefused(404, "nosuch", say("forms.no-object", name=name), rc=105)
+        shown, merged = form_values(definition), MergedForm()
+        if submitted is not None:
+            is_outdated = submitted.get("version") != configuration.version
+            merged = merge_form(submitted, shown, is_outdated=is_outdated, has_one_member=definition.kind != "group")
         form = Form(
             definition=definition,
             configuration=configuration,
             inheritance=await self._inheritance(view, definition),
-            shown=form_values(definition),
-            changes=changes,
+            shown=shown,
+            changes=merged.changes,
+            notes=merged.notes,
             url=paths.edit_object(name, view.draft),
             title=view.i18n(SECTION_TITLES[definition.kind])
             if definition.kind in SECTION_TITLES
@@ -126,6 +130,22 @@ class FormHandlers:
                     raise
                 form = msgspec.structs.replace(form, agent_problem=view.i18n.text(error.text))
         return html_response(form_page(view, form, refusal), refusal.status if refusal else 200)
+
+    async def _read_configuration(
+        self, request: Request, principal: Principal, refusal: RequestRefused | None
+    ) -> tuple[PageView, Definitions, RequestRefused | None]:
+        """Return what a form is built from, and the refusal to show in it.
+
+        If the draft of a refused form can no longer be used, the form continues without it, and so keeps the user's input.
+        """
+        view = await self._view_for(request, principal)
+        try:
+            return view, await self._cluster.definitions(principal, draft=view.draft), refusal
+        except RequestRefused as error:
+            if refusal is None or not view.draft or error.status not in _UNUSABLE_DRAFT_STATUSES:
+                raise
+            refusal = RequestRefused(error.status, error.code, say("forms.draft-gone"), rc=error.rc)
+        return msgspec.structs.replace(view, draft=""), await self._cluster.definitions(principal), refusal
 
     async def _inheritance(self, view: PageView, definition: Definition) -> Inheritance:
         if definition.kind in SECTION_TITLES or definition.kind in CONSTRAINT_ATTRIBUTES:

@@ -49,13 +49,21 @@ def is_secret_field(field: str) -> bool:
     return field.startswith((PARAMETER, META)) and names_a_secret(field.partition(".")[2])
 
 
-def changed_values(submitted: FormValues) -> dict[str, str]:
-    """Return the fields that the user has changed. Raises RequestRefused if the form is not one of the console's."""
+def shown_values(submitted: FormValues) -> dict[str, str]:
+    """Return the values that the form has shown. Raises RequestRefused if the form is not one of the console's."""
     try:
-        shown = decode_json(submitted.get(SHOWN, "").encode(), dict[str, str])
+        return decode_json(submitted.get(SHOWN, "").encode(), dict[str, str])
     except msgspec.MsgspecError:
         raise RequestRefused(400, "bad-form", "The form lacks the values that it has shown.") from None
-    changes = {}
+
+
+def member_names(values: FormValues) -> list[str]:
+    return [name for name in _without_prefix(values, MEMBER).values() if name]
+
+
+def changed_values(submitted: FormValues) -> dict[str, str]:
+    """Return the fields that the user has changed. Raises RequestRefused."""
+    shown, changes = shown_values(submitted), {}
     for field, text in submitted.items():
         value = _with_plain_line_ends(text)
         if value != shown.get(field, "") and (value or not is_secret_field(field)):
@@ -66,7 +74,6 @@ def changed_values(submitted: FormValues) -> dict[str, str]:
 def edit_of(submitted: FormValues, name: str, new_kind: EditableKind | None) -> Edit:
     """Return the edit that a submitted form asks for. It creates an object if `new_kind` is given."""
     changes = changed_values(submitted)
-    members = tuple(filter(None, _without_prefix(submitted, MEMBER).values()))
     return Edit(
         do="create" if new_kind else "update",
         id=name,
@@ -79,7 +86,7 @@ def edit_of(submitted: FormValues, name: str, new_kind: EditableKind | None) -> 
         operations=tuple(_operations(submitted, is_new=bool(new_kind)))
         if _without_prefix(changes, OPERATION)
         else None,
-        members=members if _without_prefix(changes, MEMBER) else None,
+        members=tuple(member_names(submitted)) if _without_prefix(changes, MEMBER) else None,
         levels=tuple(_levels(submitted)) if _without_prefix(changes, LEVEL) else None,
     )
 

@@ -195,11 +195,12 @@ SENTENCES: Mapping[str, str] = {
     "other-removed": "Another change has removed this row. Sending the form adds it again.",
     "other-secret": "Another change may have set this secret too. Sending the form replaces it.",
     "draft-gone": (
-        "The change to which this edit was to be added is no longer staged, so nothing was staged. The form now "
+        "The change to which this edit was to be added can no longer be extended, so nothing was staged. The form now "
         "shows the present values with your changes. Check it, and send it again."
     ),
     "applied": "This change has been applied",
     "session-ended": "Your session has ended.",
     "logged-in": "Logged in as {user}, with the scope {scope}",
     "through-alert": "Opened through the link in an alert, for this incident only",
+    "came-from-elsewhere": "You came from another site. If you are logged in on this node:",
 }

@@ -1,0 +1,150 @@
+"""Merges a refused form into the present definition, so that sending it again undoes nobody's change unnoticed.
+
+Three states take part: what the form showed (`base`), what the user sent, and what the configuration has now. Nothing is
+matched by its position. A member is known by its name, an operation by its name, interval and role, and a fencing level
+by its target and number. Where both sides have changed the same thing, the user's value stays in the field, and a note
+gives the other one.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Mapping, Sequence
+
+import msgspec
+
+from quorate.model.sentences import Sentence, say
+
+from .submission import (
+    LEVEL,
+    MEMBER,
+    NEW_ROW,
+    OPERATION,
+    FormValues,
+    changed_values,
+    is_secret_field,
+    member_names,
+    row_names,
+    shown_values,
+)
+
+_Row = dict[str, str]
+# The fields that identify a row. Clearing the first one removes the row.
+_KEY_FIELDS: Mapping[str, tuple[str, ...]] = {OPERATION: ("name", "interval", "role"), LEVEL: ("target", "index")}
+
+
+class MergedForm(msgspec.Struct, frozen=True):
+    """The user's changes relative to the present values, and notes on the other side's changes. Both are by field."""
+
+    changes: dict[str, str] = {}
+    notes: dict[str, Sentence] = {}
+
+
+def merge_form(submitted: FormValues, present: FormValues, *, is_outdated: bool, has_one_member: bool) -> MergedForm:
+    """Return the merged form. `is_outdated` means that the configuration has changed since the form was shown."""
+    base, changes, merged = shown_values(submitted), changed_values(submitted), MergedForm()
+    for field, value in changes.items():
+        if not field.startswith((MEMBER, *_KEY_FIELDS)):
+            _merge_field(merged, field, base.get(field, ""), value, present.get(field, ""))
+        if is_outdated and is_secret_field(field) and field in present:  # A mask does not show whether it has changed.
+            merged.notes[field] = say("forms.other-secret")
+    _merge_members(merged, member_names(base), member_names(submitted), member_names(present), has_one_member)
+    for prefix in _KEY_FIELDS:
+        _merge_rows(merged, prefix, _rows(base, prefix), _rows(changes, prefix), _rows(present, prefix))
+    return merged
+
+
+def _merge_field(merged: MergedForm, field: str, base: str, own: str, present: str) -> None:
+    merged.changes[field] = own
+    if present not in (base, own):
+        merged.notes[field] = _describe_value(present)
+
+
+def _describe_value(value: str) -> Sentence:
+    return say("forms.other-value", value=value) if value else say("forms.other-cleared")
+
+
+def _merge_members(
+    merged: MergedForm, base: Sequence[str], own: Sequence[str], present: Sequence[str], has_one_member: bool
+) -> None:
+    if own == base:
+        return
+    names = own if present == base or has_one_member else _merge_lists(base, own, present)
+    for number, (name, _) in enumerate(itertools.zip_longest(names, present, fillvalue="")):
+        merged.changes[f"{MEMBER}{number}"] = name
+    if present not in (base, own):
+        note = _describe_value("".join(present)) if has_one_member else say("forms.other-members", names=tuple(present))
+        merged.notes[f"{MEMBER}0"] = note
+
+
+def _merge_lists(base: Sequence[str], own: Sequence[str], present: Sequence[str]) -> list[str]:
+    """Return `present` with the removals, the new order and the additions that lead from `base` to `own`."""
+    own = list(dict.fromkeys(own))
+    names = [name for name in present if name in own or name not in base]
+    kept = [name for name in own if name in base and name in names]
+    if kept != [name for name in base if name in kept]:
+        reordered = iter(kept)
+        names = [next(reordered) if name in kept else name for name in names]
+    for number, name in enumerate(own):
+        if name not in base and name not in names:
+            successors = (names.index(later) for later in own[number + 1 :] if later in names)
+            names.insert(next(successors, len(names)), name)
+    return names
+
+
+def _rows(values: FormValues, prefix: str) -> dict[str, _Row]:
+    rows: dict[str, _Row] = {name: {} for name in row_names(values, prefix)}
+    for field, value in values.items():
+        if field.startswith(prefix):
+            name, _, column = field.removeprefix(prefix).rpartition(".")
+            rows[name][column] = value
+    return rows
+
+
+def _merge_rows(
+    merged: MergedForm, prefix: str, base: Mapping[str, _Row], changes: Mapping[str, _Row], present: Mapping[str, _Row]
+) -> None:
+    key_fields = _KEY_FIELDS[prefix]
+    added = {name: row for name, row in changes.items() if name not in base}
+    counterparts = _match_rows({**base, **added}, present, key_fields)
+    free_names = (name for number in itertools.count() if (name := f"{NEW_ROW}{number}") not in added)
+    for name, changed in changes.items():
+        old = base.get(name, {})
+        is_removal = changed.get(key_fields[0]) == ""
+        if (counterpart := counterparts.get(name)) is not None:
+            _merge_row(merged, f"{prefix}{counterpart}.", old, changed, present[counterpart], is_removal)
+        elif not is_removal:
+            new_name = name if name in added else next(free_names)
+            merged.changes.update({f"{prefix}{new_name}.{column}": value for column, value in (old | changed).items()})
+            if old:
+                merged.notes[f"{prefix}{new_name}.{key_fields[0]}"] = say("forms.other-removed")
+
+
+def _merge_row(merged: MergedForm, prefix: str, base: _Row, changed: _Row, present: _Row, is_removal: bool) -> None:
+    for column in {**base, **changed, **present}:
+        old, new = base.get(column, ""), present.get(column, "")
+        if column in changed:
+            _merge_field(merged, prefix + column, old, changed[column], new)
+        elif is_removal and new != old:
+            merged.notes[prefix + column] = _describe_value(new)
+
+
+def _match_rows(rows: Mapping[str, _Row], present: Mapping[str, _Row], key_fields: Sequence[str]) -> dict[str, str]:
+    """Return the name that each row has in `present`, if it is there.
+
+    A row's id is only the second choice, because the shell numbers the fencing levels anew whenever it sets them.
+    """
+
+    def key_of(row: _Row) -> list[str]:
+        return [row.get(column, "") for column in key_fields]
+
+    matches = {name: name for name, row in rows.items() if name in present and key_of(row) == key_of(present[name])}
+    for name, row in rows.items():
+        equals = (other for other in present if other not in matches.values() and key_of(present[other]) == key_of(row))
+        if name not in matches and (other := next(equals, None)) is not None:
+            matches[name] = other
+    for name, row in rows.items():
+        is_free = name in present and name not in matches and name not in matches.values()
+        if is_free and key_of(row)[0] == key_of(present[name])[0]:
+            matches[name] = name
+    return matches
