@@ -24,9 +24,11 @@ import msgspec
 from quorate.model import python
 from quorate.model.settings.options import TOKEN_MS_DEFAULT
 
+from .accounts import account_files
 from .kernel import boottime_ns
 from .lab import PATH, Laboratory, missing_prerequisite, quorate_command, running_lab_names
 from .machine import LaboratoryError
+from .plan import LabPlan
 from .relay import CONSOLE_PORT
 from .stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
 from .stacks.configuration import WEB_RESOURCES, python_server_files, python_server_primitive, web_group_configuration
@@ -131,6 +133,7 @@ LAB_NAME = "demo"
 IP_AGENT = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"
 NODES = ("n1", "n2", "n3")
 SETTINGS_FILE = "/etc/quorate/quorate.toml"
+LOG_FILE = "/var/log/boot-0.log"  # A node's standard error goes there too.
 BUSY_LOAD = 2  # The load average per CPU above which the machine counts as busy.
 STACKS: dict[str, type[QuorateStack]] = {"heartbeat": QuorateStack, "corosync": QuorateCorosyncStack}
 
@@ -170,6 +173,28 @@ def start_cluster(stack: QuorateStack, lab: Laboratory) -> str:
     say("")
     say(lab.run(NODES[0], ["crm_mon", "-1V"]).stdout.rstrip())
     return answer
+
+
+def enable_console(plan: LabPlan) -> None:
+    """Add the console to a plan, with the accounts that it needs and a log that it can read."""
+    text, mode = plan.files[SETTINGS_FILE]
+    plan.files[SETTINGS_FILE] = f'log_file = "{LOG_FILE}"\n{text}[console]\nlisten = "127.0.0.1:{CONSOLE_PORT}"\n', mode
+    plan.files.update(account_files())
+
+
+def fence_standbys(stack: QuorateStack, lab: Laboratory, active_node: str) -> None:
+    """Test the fence device on the other nodes, as a new cluster needs. The failover tests it on the active one."""
+    say("")
+    for node in NODES:
+        if node != active_node:
+            say(f"Testing the fence device: stonith_admin --reboot {node}")
+            lab.run(active_node, ["stonith_admin", "--reboot", node], timeout=120)
+            wait_for_all_nodes(stack, lab, active_node)
+
+
+def wait_for_all_nodes(stack: QuorateStack, lab: Laboratory, viewer: str) -> None:
+    stack.wait_until_online(lab)
+    lab.run(viewer, ["crm_resource", "--wait"], timeout=120)
 
 
 def kill_active_node(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
@@ -282,7 +307,8 @@ def missing_agents_message() -> str | None:
 def run_demo(engine: str, keep: bool, console: bool = False) -> int:
     """Run the demonstration and return the exit code.
 
-    With `keep`, the cluster is left running afterwards. With `console`, its web console is started too.
+    With `keep`, the cluster is left running afterwards. With `console`, its web console is started too, and the
+    cluster is left in good order: fencing is tested on each node, and all nodes are online.
     """
     if engine not in STACKS:
         say(f"The engine {engine} is not known; use one of {', '.join(sorted(STACKS))}.")
@@ -298,12 +324,19 @@ def run_demo(engine: str, keep: bool, console: bool = False) -> int:
         # systemctl.
         plan = stack.plan(NODES, token_ms=TOKEN_MS_DEFAULT, observe=[VIRTUAL_IP], files=files, like_production=keep)
         if console:
-            text, mode = plan.files[SETTINGS_FILE]
-            plan.files[SETTINGS_FILE] = f'{text}[console]\nlisten = "127.0.0.1:{CONSOLE_PORT}"\n', mode
+            enable_console(plan)
         if keep and LAB_NAME in running_lab_names():
             Laboratory.named(LAB_NAME).close()  # Left over from an earlier demonstration.
         lab = Laboratory(plan, detached=keep, name=LAB_NAME if keep else None)
-        summary = kill_active_node(stack, lab, start_cluster(stack, lab))
+        victim = start_cluster(stack, lab)
+        survivor = next(node for node in NODES if node != victim)
+        if console:
+            fence_standbys(stack, lab, victim)
+        summary = kill_active_node(stack, lab, victim)
+        if console:
+            say(f"Powering {victim} on again")
+            lab.power_on(victim)
+            wait_for_all_nodes(stack, lab, survivor)
     except (LaboratoryError, StackError, DemoError) as error:
         if lab is not None:
             print_log_tails(stack, lab)
@@ -315,8 +348,7 @@ def run_demo(engine: str, keep: bool, console: bool = False) -> int:
         if lab is not None and not keep:
             lab.close()
     if keep:
-        survivor = next(node for node in NODES if lab.is_on(node))
-        say("The cluster is left up; the killed node is off. Look around with:")
+        say(f"The cluster is left up{'' if console else '; the killed node is off'}. Look around with:")
         say(
             f"  {quorate_command()} lab enter --name {LAB_NAME} {survivor}            "
             "(then crm status, ip addr, ps ax, less /var/log/boot-0.log)"
