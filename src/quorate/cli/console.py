@@ -133,11 +133,11 @@ def _no_console_message() -> str:
     return 'No console runs on this node. Write listen = "0.0.0.0:7480" under [console] in its quorate.toml'
 
 
-def require_local_user(user: str) -> None:
+def require_local_user(user: str, remedy: str = "") -> None:
     try:
         pwd.getpwnam(user)
     except KeyError:
-        raise CommandFailed(Exit.NOSUCH, f"There is no user {user} on this node") from None
+        raise CommandFailed(Exit.NOSUCH, f"There is no user {user} on this node{remedy}") from None
 
 
 @console.command()
@@ -156,6 +156,9 @@ def close(user: str) -> int:
             user=user, revoked_at=max(time.time_ns() // 10**9 + CLOCK_SKEW_SECONDS, last_closed_at + 1)
         ).to_secret(0)
     )
+    if not user.isdecimal():  # That is the uid of a user without a name.
+        # This comes last, because the user may have been deleted here and still exist on another node.
+        require_local_user(user, f"; check the name. Any sessions of a user {user} on other nodes have ended")
     click.echo(f"The sessions of {user} have ended", err=True)
     return 0
 

@@ -193,7 +193,7 @@ def _effects_details(view: PageView, effects: Effects, *, shows_difference: bool
     if len(effects.stopped_s) > 1:  # the estimated downtime of each resource
         downtimes = sorted(effects.stopped_s.items(), key=lambda item: -item[1])
         rows = [
-            element("div", element("dt", name), element("dd", i18n.format_duration(seconds)))
+            element("div", element("dt", name), element("dd", i18n("pages.seconds", count=f"{seconds:g}")))
             for name, seconds in downtimes
         ]
         # "each-away" is the heading of the downtimes
@@ -359,6 +359,13 @@ def change_page(
         _effects_details(view, change.effects, shows_difference=True),
         auto_update=False,
     )
+
+
+def applied_change_page(view: PageView) -> Element:
+    """Return what the address of a change shows once it is applied, for example after the browser's Back."""
+    title = view.i18n("forms.applied")
+    link = element("p", button(view.i18n("pages.overview"), "/", "main"), class_="choices")
+    return page_document(view, title, element("h1", title), link, auto_update=False)
 
 
 def _change_form(view: PageView, change: Change) -> Element:

@@ -288,11 +288,7 @@ def history_page(view: PageView, history: Sequence[HistoryChange], resource: str
     """Return the latest changes of the configuration, or those of them that concern `resource`."""
     i18n = view.i18n
     title = i18n("forms.history-of", name=resource) if resource else i18n("forms.history")
-    items = [
-        _history_item(view, change, is_latest=change is history[0])
-        for change in history
-        if not resource or resource in change.objects
-    ]
+    items = [_history_item(view, change) for change in history if not resource or resource in change.objects]
     return page_document(
         view,
         title,
@@ -309,11 +305,11 @@ def history_page(view: PageView, history: Sequence[HistoryChange], resource: str
     )
 
 
-def _history_item(view: PageView, change: HistoryChange, *, is_latest: bool) -> Element:
+def _history_item(view: PageView, change: HistoryChange) -> Element:
     i18n = view.i18n
     title = i18n.message(format_title(change.difference)) if change.difference else ""
     title += " \u2026" if change.omitted_lines else ""
-    can_restore = view.may_configure and change.number and not change.problem and not is_latest
+    can_restore = view.may_configure and change.number and not change.problem and not change.is_current
     return element(
         "li",
         element("h2", f"#{change.number or '?'} {title}"),

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 import msgspec
 from starlette.responses import Response
 
+from ..access.entry import SIGN_IN_COMMAND
 from ..cluster import Principal, RequestRefused
 from ..values import Level, Status
 from ..web.elements import Child, Element, element, html, render_remedy
@@ -72,6 +73,7 @@ def page_document(
         "body",
         element("a", i18n("pages.skip"), href="#main", class_="skip"),
         _stale_banner(view) if auto_update else None,
+        _ended_banner(view) if auto_update else None,
         _rate_limit_banner(view) if auto_update else None,
         element(
             "header",
@@ -113,24 +115,19 @@ def _rate_limit_banner(view: PageView) -> Element:
 
 def _stale_banner(view: PageView) -> Element:
     """Return the hidden banner that the script shows when the node that serves the page does not answer."""
-    i18n, status = view.i18n, view.status
-    return element(
-        "div",
-        icon("error"),
-        element(
-            "p",
-            element("strong", i18n("pages.old", node=status.node)),
-            " ",
-            i18n("pages.old-since"),
-            " ",
-            i18n.time(status.at),
-        ),
-        _other_consoles(view),
-        id="old",
-        class_="old",
-        role="alert",
-        hidden=True,
-    )
+    return _frozen_page_banner(view, "old", view.i18n("pages.old", node=view.status.node), _other_consoles(view))
+
+
+def _ended_banner(view: PageView) -> Element:
+    """Return the hidden banner that the script shows when the node answers that the session has ended."""
+    remedy = element("p", view.i18n("entry.open-again"), " ", element("code", SIGN_IN_COMMAND), class_="choices")
+    return _frozen_page_banner(view, "ended", view.i18n("forms.session-ended"), remedy)
+
+
+def _frozen_page_banner(view: PageView, name: str, reason: str, remedy: Child) -> Element:
+    i18n = view.i18n
+    text = element("p", element("strong", reason), " ", i18n("pages.old-since"), " ", i18n.time(view.status.at))
+    return element("div", icon("error"), text, remedy, id=name, class_="old", role="alert", hidden=True)
 
 
 def _other_consoles(view: PageView) -> Element | None:
@@ -149,11 +146,19 @@ def _footer(view: PageView) -> Child:
     logout_button = element("button", i18n("pages.leave"), type="submit", class_="button quiet")
     return [
         element("noscript", element("p", element("a", i18n("pages.again"), href=""))),
+        element("p", _format_visitor(view), id="visitor"),
         element("form", hidden_fields(view.hidden_fields), logout_button, method="post", action="/leave")
         if any(view.hidden_fields.values())
         else None,
         element("p", i18n("pages.zone", zone=zone, version=status.version)),
     ]
+
+
+def _format_visitor(view: PageView) -> str:
+    principal = view.principal
+    if principal.incident:
+        return view.i18n("forms.through-alert")
+    return view.i18n("forms.logged-in", user=principal.user, scope=principal.scope)
 
 
 def hidden_fields(fields: Mapping[str, str]) -> list[Element]:

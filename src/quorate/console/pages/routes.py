@@ -14,6 +14,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from urllib.parse import urlencode
 
+import msgspec
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import BaseRoute, Route
@@ -33,6 +34,7 @@ from .actions import (
     COMMIT_BUTTON_VALUE,
     DROP_BUTTON_VALUE,
     REBASE_BUTTON_VALUE,
+    applied_change_page,
     change_page,
     confirmation_page,
     parse_action,
@@ -268,6 +270,8 @@ class _PageHandlers:
 
     async def on_change(self, request: Request, principal: Principal) -> Response:
         view, change_id = await self._view(request, principal), request.path_params["name"]
+        if self._action_results.find(principal, change_id) is not None:
+            return html_response(applied_change_page(view))
         staged_change = await self._cluster.staged_change(principal, change_id)
         return html_response(
             change_page(
@@ -296,7 +300,8 @@ class _PageHandlers:
             return html_response(
                 change_page(view, await self._cluster.staged_change(principal, change_id), refusal), refusal.status
             )
-        return self._redirect_with_result(principal, result, "/")
+        # With the change's id, the result is found again when the browser goes back to the change.
+        return self._redirect_with_result(principal, msgspec.structs.replace(result, request_id=change_id), "/")
 
     async def on_proof(self, request: Request, principal: Principal) -> Response:
         change_id = request.query_params.get("change", "")

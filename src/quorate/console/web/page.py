@@ -97,6 +97,17 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
     localized_detail: LocalizedText | None = msgspec.field(default=None, name="said")
 
 
+def _continue_link(request: Request) -> Element | None:
+    """Return a link to the same address, for a user who has come from another site, such as another node's console.
+
+    The browser has then withheld the session's cookie, and would do so on a reload too. It sends it with this link.
+    """
+    if request.method != "GET" or request.headers.get("sec-fetch-site") != "cross-site":
+        return None
+    link = element("a", localize(request, say("forms.continue")), href="", class_="button main")
+    return element("p", localize(request, say("forms.came-from-elsewhere")), link, class_="choices")
+
+
 def refusal_response(request: Request, error: RequestRefused) -> Response:
     headers = {}
     if error.status in (429, 503):
@@ -125,6 +136,7 @@ def refusal_response(request: Request, error: RequestRefused) -> Response:
     return page(
         request,
         localize(request, error.text.localized_text or error.text.text),
+        _continue_link(request) if error.status == 401 else None,
         remedy_paragraph,
         status=error.status,
         headers=headers,

@@ -131,6 +131,7 @@ class HistoryChange(msgspec.Struct, frozen=True, kw_only=True):
     objects: tuple[str, ...] = ()  # The ids of the changed objects.
     difference: tuple[str, ...] = ()
     omitted_lines: int = 0
+    is_current: bool = False  # Restoring the configuration after this change would change nothing.
 
 
 class LogExcerpt(msgspec.Struct, frozen=True, kw_only=True):

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.model.cib import Cib
 from quorate.model.masking.agent_output import mask_agent_output
 from quorate.model.masking.masks import SecretMasker
 from quorate.model.messages.console_logins import HistoryChange, LogExcerpt
@@ -32,7 +33,9 @@ LINE_CHARACTERS_MAX = 1_000
 def latest_changes(directory: Path) -> Iterator[HistoryChange]:
     """Yield the latest changes of the configuration, newest first, without the cluster's internal bookkeeping."""
     masker = SecretMasker()
-    for entry in reversed(ConfigurationHistory(directory).latest_changes(CHANGES_MAX)):
+    entries = ConfigurationHistory(directory).latest_changes(CHANGES_MAX)
+    current = next((entry.cib for entry in reversed(entries) if entry.compressed_cib), None)
+    for entry in reversed(entries):
         is_comparable = bool(entry.compressed_cib and entry.compressed_previous_cib)
         lines = format_difference(decompress_cib(entry.compressed_previous_cib), entry.cib) if is_comparable else []
         if entry.command == AUTOMATIC_CHANGE_LABEL and is_comparable and not lines:
@@ -47,7 +50,18 @@ def latest_changes(directory: Path) -> Iterator[HistoryChange]:
             objects=tuple(dict.fromkeys(_changed_ids(lines))),
             difference=tuple(line[:LINE_CHARACTERS_MAX] for line in lines[:DIFFERENCE_LINES_MAX]),
             omitted_lines=max(0, len(lines) - DIFFERENCE_LINES_MAX),
+            is_current=current is not None and bool(entry.compressed_cib) and _is_restored(current, entry.cib),
         )
+
+
+def _is_restored(current: Cib, past: Cib) -> bool:
+    """Return whether the two differ only in what a restore keeps, such as the settings that follow a cluster property."""
+    from ..history.restore import with_past_configuration  # It loads the scheduler, which the log does not need.
+
+    try:
+        return not format_difference(current, with_past_configuration(current, past))
+    except CommandFailed:  # The restore itself tells the user why it is refused.
+        return False
 
 
 def _changed_ids(lines: list[str]) -> Iterator[str]:

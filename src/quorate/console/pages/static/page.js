@@ -1,5 +1,5 @@
 "use strict";
-// Follows the cluster: when it changes, the page is fetched again and merged into what is shown. While nobody answers, the bar `old` says so.
+// Follows the cluster: when it changes, the page is fetched again and merged into what is shown. While nobody answers, the bar `old` says so, and after the session `ended` does.
 (() => {
   const events = document.body.dataset.follow;
   if (!events) return;
@@ -17,12 +17,15 @@
     const request = new XMLHttpRequest(); // it gives a tree, so no text is ever read as markup by the script
     request.open("GET", location.href);
     request.responseType = "document";
+    request.setRequestHeader("Accept", "text/html"); // a refusal is then a page too
     request.timeout = 5000;
     request.onloadend = () => {
       const isBusy = request.status === 429; // too many requests: what is shown stays
-      const isThere = isBusy || (request.status > 0 && request.status < 500 && request.response);
-      if (isThere && !isBusy) merge(request.response);
-      document.getElementById("old")?.toggleAttribute("hidden", Boolean(isThere));
+      const hasEnded = request.status === 401; // a new login in another tab brings this one back
+      const isPage = !isBusy && !hasEnded && request.status > 0 && request.status < 500 && request.response;
+      if (isPage) merge(request.response);
+      document.getElementById("old")?.toggleAttribute("hidden", Boolean(isPage) || isBusy || hasEnded);
+      document.getElementById("ended")?.toggleAttribute("hidden", !hasEnded);
       document.getElementById("busy")?.toggleAttribute("hidden", !isBusy);
       isReading = false;
       if (isBusy) setTimeout(read, 2000);
