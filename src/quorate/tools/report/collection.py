@@ -40,6 +40,7 @@ from quorate.tools.history.stored_incidents import load_incidents
 from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT
 from ..failure import CommandFailed
 from ..invocation import CommandExecutor, capturing_invocation
+from .journal_lines import JOURNALCTL_OPTIONS, format_journal_line
 from .logged_secrets import load_logged_secrets
 
 LOG_BYTES_MAX = 6 * 1024 * 1024  # per log; the newest bytes are kept
@@ -304,20 +305,9 @@ def read_log(path: str, since: int, until: int) -> str:
         return _read_log_file(path, since, until)
     if shutil.which("journalctl") is None or not os.path.isdir("/run/systemd/system"):
         return "This node writes its log to standard error, and there is no journal: set log_file in quorate.toml\n"
-    return _run_program(
-        (
-            "journalctl",
-            "-u",
-            SYSTEMD_UNIT,
-            "-o",
-            "short-iso-precise",
-            "--no-pager",
-            "--since",
-            f"@{since}",
-            "--until",
-            f"@{until}",
-        )
-    )
+    period = ("--since", f"@{since}", "--until", f"@{until}")
+    output = _run_program(("journalctl", "-u", SYSTEMD_UNIT, *JOURNALCTL_OPTIONS, "--no-pager", *period))
+    return "".join(f"{format_journal_line(line)}\n" for line in output.split("\n") if line)
 
 
 def _read_log_file(path: str, since: int, until: int) -> str:
