@@ -115,7 +115,7 @@ def _create(cib: Cib, edit: Edit, registry: AgentRegistry) -> list[str]:
     if edit.kind is None or edit.kind == "property":
         raise CommandRefused(ExitCode.DATAERR, say("forms.no-kind", name=edit.id))
     _require_fields(edit, edit.kind)
-    if insertion.objects_with_id(cib, edit.id):
+    if insertion.objects_with_id(cib, edit.id) or cib.find_configured(edit.id) is not None:
         raise CommandRefused(ExitCode.EXISTS, say("forms.exists", name=edit.id))
     kind = KIND_BY_KEYWORD[edit.kind]
     element = etree.Element(kind.tag, id=edit.id)

@@ -103,7 +103,7 @@ def stage_edits(
 
 
 def _describe_error(edit: Edit, error: LanguageError | ValueError) -> LocalizedText:
-    if "XML compatible" in str(error):  # That is how lxml refuses control characters.
+    if isinstance(error.__context__ or error, ValueError):  # That is how lxml refuses control characters.
         return say("forms.control-character", name=edit.id)
     if str(error).startswith(f"{edit.id}: "):
         return error_message(error)
