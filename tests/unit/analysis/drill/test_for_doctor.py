@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.analysis.drill import check, for_doctor
-from quorate.core.readiness import special
+from quorate.core.readiness import runtime_paths
 from quorate.diagnosis.doctor.facts import SkippedCheck
 from quorate.host.readiness import look, paths
 from quorate.model.dates.zones import LocalTime
@@ -83,6 +83,7 @@ def test_a_poll_reuses_a_comparison_for_an_hour(nodes):
     nodes.run_doctor(is_polled=True)
     assert nodes.run_doctor(is_polled=True, after_s=3599) == "ready"
     assert not nodes.requests and nodes.verdict.checked_at == NOW
+    assert nodes.verdict.coverage.code.startswith("readiness.")
     nodes.run_doctor(is_polled=True, after_s=3600)
     assert nodes.requests == {(SERVICES, True)} and nodes.verdict.checked_at == NOW + 3600
 
@@ -166,7 +167,7 @@ def test_a_service_that_is_compared_alone_may_use_the_link_of_another(nodes, mon
 
     monkeypatch.setattr(nodes, "_report", inspect)
     monkeypatch.setattr(paths, "_IGNORED_DIRECTORIES", ())
-    monkeypatch.setattr(special, "_RUNTIME_DIRECTORIES", ())
+    monkeypatch.setattr(runtime_paths, "_RUNTIME_DIRECTORIES", ())
     state = pair(
         up("power", "app") + up("other").replace("Dummy", "symlink"),
         resources=APP + resource("other", "ocf:pacemaker:symlink") + POWER,
