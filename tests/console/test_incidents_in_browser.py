@@ -68,7 +68,7 @@ def test_the_page_has_the_cause_and_the_times_of_explain(page: Page) -> None:
     rig = SimulatedRig("fenced")
     with contextlib.ExitStack() as repairs:
         rig.inject("power-cut", "n1", repairs)
-        rig.wait(15)
+        rig.wait(35)  # the fencing delay
         report = rig.explain("n2")
         length, downtime = re.search(r"over after (\S+ s)\nUnavailable: web for (\S+ s)", report).groups()
         with showing(page, rig, "n2"):
