@@ -333,8 +333,8 @@ TIME_LINE = TimeLine(
     ),
     marks=_marks(),
     downtimes=(Downtime(resource="web", min_s=8.2, max_s=8.2),),
-    cause=told("db1 stopped answering on all heartbeat links", "pages.cause-silent", node="db1"),
-    next_step=told("Check the power, the network and the kernel log of db1", "pages.step-node", node="db1"),
+    cause=told("db1 stopped answering on all heartbeat links", "losses.silent", node="db1", during=""),
+    next_step=told("Check the power, the network and the kernel log of db1", "losses.step-node", node="db1"),
     down_periods=(DownPeriod(resource="web", began_at=LOSS.began_at, ended_at=LOSS.began_at + 8),),
     bars=(
         Bar(resource="web", node="db1", role="Started", ended_at=LOSS.began_at),

@@ -90,6 +90,7 @@ PARTS = {
         "tools/enrolment/keys.py",
     ),
     "leases": ("model/arbiters",),
+    "losses": ("console/reading", "core/incidents", "core/manager", "diagnosis/doctor", "model/incident_text"),
     "machine": (
         "base/requirements.py",
         "tools/setup",
