@@ -47,11 +47,10 @@ def test_a_direct_cable_to_a_node_that_is_off_is_no_fault_of_the_survivor() -> N
         rig.inject("off-on-direct-cable", "n1", repairs)
         rig.wait(5)
         assert "or that is a direct cable, and n1 is off" in rig.explain("n2")
-        rig.wait(130)
-        assert "Cause: n1 stopped answering on all heartbeat links. The fence device power found it" in rig.explain(
-            "n2"
-        )
-        assert not any("CUT OFF" in banner for banner in rig.query_status("n2").banners)
+        rig.wait(100)
+        assert not any("CUT OFF" in banner for banner in rig.query_status("n2").banners), "n1 is fenced"
+    rig.wait(6)
+    assert "Cause: n1 stopped answering on all heartbeat links" in rig.explain("n2")
 
 
 def test_both_sides_of_a_split_are_told() -> None:

@@ -18,6 +18,7 @@ from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, effective_option_name
+from quorate.model.cib.failures import describe_failure
 from quorate.model.fencing.advice import UnfenceableNode, option_findings, unfenceable_nodes, ways_to_fence
 from quorate.model.fencing.agents import can_stop_node
 from quorate.model.fencing.configuration import (
@@ -440,6 +441,9 @@ def _stopped_devices(facts: DoctorFacts, protection: SplitBrainProtection) -> It
         for device in devices
         if not nodes_running_device(cib, device.id) and not is_device_starting(cib, device.id)
     }
+    if facts.options.maintenance_mode:  # nothing is started after a boot either; that is reported separately
+        nodes = facts.settings.nodes
+        stopped_ids = {name for name in stopped_ids if any(describe_failure(cib, node.name, name) for node in nodes)}
     levels_by_node = [
         ways_to_fence(cib, node.name, devices, has_watchdogs=has_watchdogs) for node in facts.settings.nodes
     ]

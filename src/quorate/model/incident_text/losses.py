@@ -15,6 +15,8 @@ from quorate.model.incidents.sides import find_observers, list_silences
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.state.fencings import WATCHDOG_DEVICE
 
+ACCOUNT_NS = 5 * SECOND  # Within this time, a running node has stored that it has lost the others.
+
 
 def list_joint_losses(loss: Fact, incident: Incident) -> list[Fact]:
     """Return the losses that are told together with this one, including itself."""
@@ -83,6 +85,10 @@ def advise_inquiry(loss: Fact, incident: Incident) -> Sentence:
     """Say where to look for the cause of a silence."""
     if _is_fenced_late(loss, incident):
         return say("losses.step-earlier")
+    if _describe_dead_cable(loss, incident):
+        side = find_observers(loss)
+        own_end = say("losses.step-ports", node=side.nodes[0], ports=side.dead_ports)
+        return say("losses.step-either", own_end=own_end, other=loss.node)
     match list_faulty_sides(loss, incident):
         case [Side(nodes=nodes, dead_ports=ports)] if ports:
             return say("losses.step-ports", node=nodes[0], ports=ports)
@@ -170,8 +176,9 @@ def _went_down(loss: Fact, incident: Incident) -> bool:
     """Return whether a lost node is known to have gone down before anybody fenced it."""
     if len(loss.sides) > 1:
         return False
-    event = _find_next(loss, incident, FactKind.NODE_REJOINED, FactKind.FENCED)
-    return bool(_find_device_that_found_off(loss, incident)) or (event is not None and event.has_rebooted)
+    back, fencing = _find_next(loss, incident, FactKind.NODE_REJOINED), _find_next(loss, incident, FactKind.FENCED)
+    had_time = fencing is None or fencing.at - loss.at > ACCOUNT_NS  # A running node would have brought its account.
+    return bool(_find_device_that_found_off(loss, incident)) or (back is not None and back.has_rebooted and had_time)
 
 
 def _is_fenced_late(loss: Fact, incident: Incident) -> bool:

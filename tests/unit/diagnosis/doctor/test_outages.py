@@ -25,7 +25,7 @@ from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.doctor.text import exit_code, format_report
 from quorate.tools.doctor.text import format_verdict as verdict_line
 
-from .clusters import facts
+from .clusters import POWER, WEB, facts, pair_cib
 from .states import AT, NOW
 from .verdict_helpers import MATRIX
 
@@ -308,3 +308,8 @@ def test_the_doctor_begins_with_the_first_point_of_the_health_summary(name: str)
 def test_a_planned_configuration_has_no_outage() -> None:
     findings = examine_cluster(replace(of("a service has failed on every node"), is_planned=True)).findings
     assert not any(candidate.is_down for candidate in findings)
+
+
+def test_a_fence_device_that_maintenance_has_not_started_is_not_called_silent() -> None:
+    seen = facts(configuration=pair_cib(POWER, WEB, maintenance_mode="true"))
+    assert "device-stopped" not in [finding.code for finding in examine_cluster(seen).findings]

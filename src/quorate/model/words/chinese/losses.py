@@ -51,6 +51,7 @@ SENTENCES: Mapping[str, str] = {
     "step-paused": "请查明 {node} 停顿的原因（查看其宿主机的日志、负载和内核日志）",
     "step-network": "请检查节点之间的网络和防火墙（`quorate links`）",
     "step-earlier": "请查看上一个事件（`quorate explain --incident list`）",
+    "step-either": "{own_end}；如果那是直连网线，请检查 {other} 的电源",
     "step-path": "请检查 {node} 与 {nodes:row} 之间的网络和防火墙（`quorate links`）",
     "step-node": "请检查 {node} 的电源、网络和内核日志（重启之后：`journalctl -b -1 -e`）",
     "counted-from-silence": "从 {node} 不再应答时算起；如果客户端仍能访问它，则可能只有 {seconds} 秒",

@@ -68,6 +68,7 @@ SENTENCES: Mapping[str, str] = {
     "step-paused": "find out why {node} stood still (the log of its hypervisor, its load and its kernel log)",
     "step-network": "check the network and the firewalls between the nodes (`quorate links`)",
     "step-earlier": "see the incident before this one (`quorate explain --incident list`)",
+    "step-either": "{own_end}, or if that is a direct cable, the power of {other}",
     "step-path": "check the network and the firewalls between {node} and {nodes:row} (`quorate links`)",
     "step-node": "check the power, the network and the kernel log on {node} (after a reboot: `journalctl -b -1 -e`)",
     # Notes on the downtime.
