@@ -65,15 +65,15 @@ def test_a_reboot_that_overtakes_the_answer_of_the_device_is_not_listed_as_runni
 
 
 def test_the_page_has_the_cause_and_the_times_of_explain(page: Page) -> None:
-    rig = SimulatedRig("fenced")
+    rig = SimulatedRig("boards")
     with contextlib.ExitStack() as repairs:
         rig.inject("power-cut", "n1", repairs)
-        rig.wait(35)  # the fencing delay
+        rig.wait(10)
         report = rig.explain("n2")
         length, downtime = re.search(r"over after (\S+ s)\nUnavailable: web for (\S+ s)", report).groups()
         with showing(page, rig, "n2"):
             text = page.inner_text("main")
-    assert "The fence device power found it already off" in text
+    assert "The fence device board-n1 found it already off" in text
     assert f"lasted {length}" in text and f"web was down for {downtime}" in text
 
 

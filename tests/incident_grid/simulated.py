@@ -33,6 +33,8 @@ POLL_NS = SECOND // 20
 ASKED_AFTER_S = (4, 12, 44)  # the pauses before the questions, while the fault lasts
 FAULT_NS = (sum(ASKED_AFTER_S) + 1) * SECOND
 POWER = proved.device("power", "fence_x", pcmk_host_list="n1 n2 n3")
+# The cluster believes these when they report a node as off.
+BOARDS = "".join(proved.device(f"board-{node}", pcmk_host_list=node) for node in ("n1", "n2"))
 WEB = f'<group id="web">{proved.service("address", stop="5s")}{proved.service("server", stop="5s")}</group>'
 VIRTUAL_IP = (
     '<primitive id="address" class="ocf" provider="quorate" type="address">'
@@ -44,6 +46,7 @@ VIRTUAL_IP = (
 # By set-up: the number of nodes, more tables of quorate.toml, and the resources.
 SETUPS = {
     "fenced": (2, "", POWER + WEB),
+    "boards": (2, "", BOARDS + WEB),
     "broken-device": (2, "", POWER + WEB),
     "third-vote": (2, LOCK, POWER + WEB),
     "watchdog": (2, LOCK + WATCHDOG, WEB),

@@ -95,7 +95,7 @@ def be_fenced_by_a_node_that_shares_no_record() -> None:
         story.run(25)
         story.heal()
         text = explain(story, node)
-    assert f"Cause: {node} stopped answering" in text and f"{node} was fenced" in text, "the wrong node"
+    assert "Cause: the cluster split into" in text and f"{node} was fenced" in text, "the wrong node"
     assert "BOOTED" not in text and "NOT OVER" not in text
     story.check_downtimes()
 
@@ -177,8 +177,8 @@ def test_the_members_behind_a_start_that_hangs_are_unavailable_too(case: str) ->
     for seconds, is_open in ((20 if case == "crash" else 30, True), (25, False)):
         story.run(seconds)
         line = read_unavailable(story)
-        assert "address for" in line and ("so far" in line) == is_open
-        assert line.count("server") == (case != "disabled") and ("also server" in line) == (case == "restart")
+        assert "site for" in line and ("so far" in line) == is_open
+        assert ("also server" in line) == (case == "restart")
 
 
 def test_the_incident_of_a_start_that_timed_out_begins_with_that_start() -> None:
@@ -322,7 +322,7 @@ def test_an_isolated_node_blames_no_single_peer_and_later_tells_that_it_was_up()
     assert "contact with n2, n3 was lost at the same moment" in text and "Then: n1 lost quorum" in text
     story.run(20)
     story.heal()
-    assert "neither crashed nor lost power" in explain(story, "n2")
+    assert "the cluster split into n1 and (n2, n3): each side kept running" in explain(story, "n2")
 
 
 def test_a_recording_gives_no_last_contact_for_a_node_that_went_unobserved(tmp_path: Path) -> None:

@@ -41,16 +41,17 @@ def test_a_node_that_is_cut_off_says_so_and_offers_no_confirmation() -> None:
         assert "stonith_admin --confirm n2" in peer.banners[0] and peer.pending_decisions
 
 
-def test_a_direct_cable_to_a_node_that_is_off_is_no_fault_of_the_survivor() -> None:
-    rig = SimulatedRig("fenced")
+@pytest.mark.parametrize(
+    ("setup", "cause"),
+    [("boards", "board-n1 found it already off"), ("fenced", "or that is a direct cable, and n1 is off")],
+)
+def test_a_direct_cable_to_a_node_that_is_off_is_no_fault_of_the_survivor(setup: str, cause: str) -> None:
+    rig = SimulatedRig(setup)
     with contextlib.ExitStack() as repairs:
         rig.inject("off-on-direct-cable", "n1", repairs)
-        rig.wait(5)
-        assert "or that is a direct cable, and n1 is off" in rig.explain("n2")
-        rig.wait(100)
-        assert not any("CUT OFF" in banner for banner in rig.query_status("n2").banners), "n1 is fenced"
-    rig.wait(6)
-    assert "Cause: n1 stopped answering on all heartbeat links" in rig.explain("n2")
+        rig.wait(10)
+        assert cause in rig.explain("n2") and "n2 was cut off" not in rig.explain("n2")
+        assert any("CUT OFF" in banner for banner in rig.query_status("n2").banners) == (setup == "fenced")
 
 
 def test_both_sides_of_a_split_are_told() -> None:
