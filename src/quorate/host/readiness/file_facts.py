@@ -78,17 +78,18 @@ def _content_facts(
     path: str, status: os.stat_result, named_by: str, digester: FileDigester, digest_per_line: bool
 ) -> Iterator[ReadinessFact]:
     """Raises OSError."""
-    text = read_text_file(path)
+    text, is_own = read_text_file(path), any(fnmatchcase(path, pattern) for pattern in _OWN_FILES)
     if text is not None and "-----BEGIN " in text:
         from . import pem  # It loads a large library.
 
-        yield from pem.pem_facts(path, text, named_by, digester)
+        facts = pem.pem_facts(path, text, named_by, digester)
+        yield from (fact for fact in facts if not (is_own and fact.kind == "certificate-for"))
         text = pem.comparable_text(path, text, digester)
     elif _is_data(path, status, text):
         yield ReadinessFact("digest", path, DATA, named_by)
         yield from _stale_map_facts(path)
         return
-    if any(fnmatchcase(path, pattern) for pattern in _OWN_FILES):
+    if is_own:
         yield ReadinessFact("digest", path, DATA, named_by)
         return
     lines = {} if text is None else significant_lines(path, text)

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from quorate.core.readiness import find_problems, find_unchecked, list_compared, runtime_paths
-from quorate.host.readiness import digests, look, packages, paths, trees
+from quorate.host.readiness import digests, file_facts, look, packages, paths, trees
 from quorate.host.readiness.units import Unit
 from quorate.model.agents.packaged_units import list_mount_units, mount_unit_directory
 from quorate.model.readiness import Candidate, CouldStart, Look, PrimitiveReport, Readiness, ReadinessFact
@@ -56,6 +56,7 @@ def pem(name: str, key_number: int, issuer: str = "") -> tuple[str, str]:
     subject, signer = (x509.Name([x509.NameAttribute(x509.OID_COMMON_NAME, text)]) for text in (name, issuer or name))
     begin = datetime.datetime.fromtimestamp(NOW - 86_400, datetime.UTC)
     builder = x509.CertificateBuilder(signer, subject, key.public_key(), 1, begin, begin + datetime.timedelta(days=99))
+    builder = builder.add_extension(x509.SubjectAlternativeName([x509.DNSName(name)]), critical=False)
     form = (serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
     return builder.sign(key, hashes.SHA256()).public_bytes(form[0]).decode(), key.private_bytes(*form).decode()
 
@@ -189,6 +190,12 @@ def test_equal_installations_raise_no_alarm(
 def test_a_unit_that_was_removed_from_all_nodes_is_named(pair: Pair) -> None:
     pair.changes = dict.fromkeys(pair.changes, (remove("units/shop.service"),))
     assert pair.messages() == [f"systemd cannot load the unit {UNIT} (not-found): see `systemctl status {UNIT}`"]
+
+
+def test_what_each_installation_generates_may_differ(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(file_facts, "_OWN_FILES", ("*/conf/site.*", "*/conf/env"))
+    pair.changes["n2"] = (*certify(*pem("builder", 2)), write("conf/env", "TOKEN=random"))
+    assert pair.messages() == []
 
 
 def test_the_answer_lists_what_was_compared(pair: Pair) -> None:

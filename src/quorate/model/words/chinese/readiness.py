@@ -31,7 +31,7 @@ SENTENCES: Mapping[str, str] = {
     "empty-directory": "{path} 中没有文件，而在 {reference} 上有：请复制这些文件，或将其放到共享存储上",
     "slow-query": "`{program}` 未在 {seconds:g} 秒内完成",
     "unread": "无法读取 {path}：{why}",
-    "unanswered": "它没有报告 {names:several} 的情况；较早版本的节点无法报告",
+    "unanswered": "它没有报告 {names:several} 的情况；如果它运行的是较早的版本，请升级",
     "old-sender": "未比较文件内容：请在已升级的节点上检查",
     "too-many-units": "{name} 启动的单元超过 {most} 个，因此未作比较",
     "bad-unit": "systemd 无法加载单元 {name}（{value}）：请查看 `systemctl status {name}`",

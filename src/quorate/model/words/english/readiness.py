@@ -33,7 +33,7 @@ SENTENCES: Mapping[str, str] = {
     "empty-directory": "{path} has no files, but it has on {reference}: copy them, or put them on shared storage",
     "slow-query": "`{program}` did not finish within {seconds:g} s",
     "unread": "{path} could not be read: {why}",
-    "unanswered": "it has not reported on {names:several}, as a node of an earlier release cannot",
+    "unanswered": "it has not reported on {names:several}; if it has an earlier release, upgrade it",
     "old-sender": "the contents of files were not compared: ask on a node that has been upgraded",
     "too-many-units": "{name} starts more than {most} units, so they were not compared",
     "bad-unit": "systemd cannot load the unit {name} ({value}): see `systemctl status {name}`",
