@@ -76,6 +76,26 @@ def test_a_ban_is_cleared_after_its_resource_was_put_into_a_group(shell: Shell) 
     assert location_ids(shell) == []
 
 
+def test_a_group_is_cleared_with_its_members(shell: Shell) -> None:
+    for resource in ("r1", "r2", "r3", "g"):
+        shell.ok("crm_resource", "-r", resource, "--ban", "-N", "node1")
+    assert "cli-ban-r3-on-node1 still applies to r2" in "".join(shell.run("crm", "resource", "clear", "r2")[1:])
+    shell.ok("crm_resource", "-r", "g", "--clear")
+    assert location_ids(shell) == ["cli-ban-r1-on-node1"]
+
+
+def test_a_group_is_moved_in_spite_of_a_members_earlier_move(shell: Shell) -> None:
+    shell.ok("crm_resource", "-r", "r3", "--ban", "-N", "node2")
+    shell.ok("crm_resource", "-r", "r2", "--move", "-N", "node1", "--force")
+    shell.ok("crm_resource", "-r", "g", "--move", "-N", "node2")
+    assert location_ids(shell) == ["cli-prefer-g"]
+
+
+def test_a_number_that_is_none_is_set_with_a_warning(shell: Shell) -> None:
+    _, _, errors = shell.run("crm_resource", "-r", "r1", "--meta", "-p", "resource-stickiness", "-v", "lots")
+    assert "must be a whole number" in errors
+
+
 def test_crm_mon_includes_the_bans_with_a_prefix(shell: Shell) -> None:
     for resource in ("r1", "g"):
         shell.ok("crm_resource", "-r", resource, "--ban", "-N", "node2")
