@@ -289,6 +289,11 @@ def _needs_no_message(comparison: ComparedService, fact: ReadinessFact) -> bool:
     """Return whether a missing directory needs no message, because another message reports it or it is created at run
     time.
     """
+    is_queue = (
+        fact.name.startswith("/var/spool/") and fact.name.count("/") > 3
+    )  # Postfix makes these at its first start.
     return fact.kind == "made" and (
-        is_created_at_runtime(fact.name, "folder") or comparison.facts_on_reference.get(("path", fact.name)) is not None
+        is_queue
+        or is_created_at_runtime(fact.name, "folder")
+        or comparison.facts_on_reference.get(("path", fact.name)) is not None
     )

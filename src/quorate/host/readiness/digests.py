@@ -73,7 +73,9 @@ class FileDigester:
         self._any_node_pattern = _node_word_pattern({*node_specific_words, *other_addresses, *peer_words})
         names = sorted({word for word in node_specific_words if len(word) > 1}, key=lambda word: (-len(word), word))
         self._node_specific_pattern = (
-            re.compile("|".join(rf"(?<![\w.:]){re.escape(word)}(?![\w:]|\.\w)" for word in names)) if names else None
+            re.compile("|".join(rf"(?<![\w.:])(?<! -){re.escape(word)}(?![\w:]|\.\w)" for word in names))
+            if names
+            else None
         )
 
     def is_node_specific(self, name: str) -> bool:
@@ -102,9 +104,13 @@ class FileDigester:
                 code.update(file.read(_CHUNK_BYTES))
         return code.digest()[:_DIGEST_BYTES].hex()
 
-    def digest_of_lines(self, lines: Mapping[int, str]) -> str:
-        """Return the digest of a whole text. If the nodes agree on it, they do not compare its lines."""
-        return self.digest(self.without_own_names("\n".join(lines.values()))) if lines else BLANK
+    def digest_of_lines(self, lines: Mapping[int, str], *, is_code: bool = False) -> str:
+        """Return the digest of a whole text. If the nodes agree on it, they do not compare its lines.
+
+        An exact copy of a setting that names one node is a mistake. In code, such a word is chance, as in `head -n1`.
+        """
+        text = "\n".join(lines.values())
+        return self.digest(text if is_code else self.without_own_names(text)) if lines else BLANK
 
     def line_digests(self, lines: Mapping[int, str]) -> str:
         """Return `NUMBER:DIGEST` for each compared line, so that the first differing line can be found.
@@ -139,7 +145,7 @@ class FileDigester:
 def _node_word_pattern(words: Iterable[str]) -> re.Pattern[str]:
     """Return a pattern that finds these names and addresses, also before a domain or a port."""
     alternatives = (
-        rf"(?<![\w.:]){re.escape(word)}(?![\w:])" if ":" in word else rf"(?<![\w.]){re.escape(word)}(?!\w|\.\d)"
+        rf"(?<![\w.:]){re.escape(word)}(?![\w:])" if ":" in word else rf"(?<![\w.])(?<! -){re.escape(word)}(?!\w|\.\d)"
         for word in sorted(words, key=lambda word: (-len(word), word))
         if len(word) > 1
     )

@@ -30,6 +30,7 @@ from .trees import is_database, unread_fact
 _ABSENT_ERRORS = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG)
 _INSTALLED_DIRECTORIES = ("/etc", "/usr", "/opt", "/bin", "/sbin", "/lib", "/lib64", "/var/www")
 _STATE_DIRECTORIES = ("/var/lib", "/var/cache")
+_SOURCE_SUFFIXES = (".py", ".php", ".js", ".rb", ".pl", ".lua", ".html", ".htm")
 _KEY_STORE_SUFFIXES = (".der", ".p12", ".pfx", ".jks", ".keytab", ".key", ".jar", ".war")
 # Each installation generates these for itself. Other facts cover what a service needs of the system's tables.
 _OWN_FILES = tuple(
@@ -93,7 +94,8 @@ def _content_facts(
         yield ReadinessFact("digest", path, DATA, named_by)
         return
     lines = {} if text is None else significant_lines(path, text)
-    digest = digester.digest_of_bytes(path) if text is None else digester.digest_of_lines(lines)
+    is_code = is_program(path) or path.endswith(_SOURCE_SUFFIXES) or is_below(path, ("/usr/share", "/usr/lib", "/lib"))
+    digest = digester.digest_of_bytes(path) if text is None else digester.digest_of_lines(lines, is_code=is_code)
     yield ReadinessFact("digest", path, digest, named_by)
     if digest_per_line:
         yield ReadinessFact("lines", path, digester.line_digests(lines), named_by)

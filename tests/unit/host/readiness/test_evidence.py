@@ -177,6 +177,8 @@ def test_a_difference_is_named(pair: Pair, on_standby: tuple[Change, ...], words
         ((write("app/1/lib/__pycache__/views.pyc", "1"), write("app/1/app.log", "1"), write("app/1/count", "1")), ()),
         ((), (lambda root: (root / "app/1").rename(root / "app/copy"), link("app/current", "copy"))),
         (certify(*pem("shop", 1, "authority")), certify(*pem("shop", 2, "authority"))),
+        ((write("conf/env", "FIRST=head -n1\n"),),) * 2,
+        ((write("app/1/bin/run", "#!/bin/sh\nn1=5\n", 0o755),),) * 2,
         (certify(*pem("n1", 1)), certify(*pem("n2", 2))),
     ],
 )
@@ -222,6 +224,16 @@ def test_a_fact_that_a_node_withholds_is_not_checked(pair: Pair, node: str, kind
     assert not find_unchecked(answers, {})
     answers[node] = without(answers[node], lambda fact: fact.kind == kind)
     assert [name for name, _ in find_unchecked(answers, {})] == [node]
+
+
+@pytest.mark.parametrize(("path", "count"), [("/var/spool/mail/hold", 0), ("/var/spool/mail", 1)])
+def test_a_standby_that_has_never_run_needs_no_queues(path: str, count: int) -> None:
+    reports = {
+        "n1": PrimitiveReport(is_active=True),
+        "n2": PrimitiveReport(facts=(ReadinessFact("made", path, "made"),)),
+    }
+    answers = {node: Readiness(node=node, services={"shop": report}) for node, report in reports.items()}
+    assert len(find_problems(answers, {}, NOW)) == count
 
 
 def test_a_new_kind_of_fact_needs_a_counterpart() -> None:
