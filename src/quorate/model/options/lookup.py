@@ -19,7 +19,6 @@ from quorate.model.reports import NO_LOCATION, Diagnostic, Location, Severity
 from quorate.model.rules import IdIndex, NvpairSets
 from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.text.patterns import lazy_pattern
-from quorate.model.values import parse_score
 
 from .cluster import CLUSTER_OPTIONS, SILENTLY_IGNORED_OPTIONS, no_effect_reason
 from .option import Option, OptionError, OptionValue, ValueKind
@@ -206,27 +205,6 @@ def check_resource_option(name: str, value: str, owner: str) -> Diagnostic | Non
             code="meta-value", problem=message, location=Location(id=owner), severity=Severity.WARNING, exit_code=78
         )
     return None
-
-
-def invalid_value_warning(options: Mapping[str, Option], name: str, value: str) -> LocalizedText | None:
-    """Return why a meta attribute cannot have this value, or None if it can or is not among `options`."""
-    option = options.get(name)
-    if option is None or value.lower() == "default":
-        return None
-    if option.kind is ValueKind.SCORE and parse_score(value) is not None:  # Resources accept more words for a score.
-        return None
-    try:
-        option.parse(value)
-    except OptionError as error:
-        return error.localized_message
-    return None
-
-
-def invalid_number_warning(name: str, value: str) -> LocalizedText | None:
-    """Return why a resource's numeric meta attribute is invalid. Only a command that sets it warns of that."""
-    option = RESOURCE_OPTIONS_BY_NAME.get(name)
-    is_numeric = option is not None and option.kind in _NUMERIC_KINDS
-    return invalid_value_warning(RESOURCE_OPTIONS_BY_NAME, name, value) if is_numeric else None
 
 
 def _find_close_matches(name: str, known_names: Iterable[str]) -> list[str]:

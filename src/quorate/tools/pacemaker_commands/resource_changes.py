@@ -12,7 +12,8 @@ from quorate.model.cib import Operation, apply
 from quorate.model.cib.status import is_failed_result
 from quorate.model.entries import matches_resource
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME, check_resource_option
-from quorate.model.options.lookup import invalid_number_warning, misspelling_hint, truncation_warning
+from quorate.model.options.lookup import misspelling_hint, truncation_warning
+from quorate.model.options.meta_values import invalid_number_warning
 from quorate.model.sentences import LocalizedText
 from quorate.model.values import parse_integer
 from quorate.model.words import in_words

@@ -23,7 +23,7 @@ from quorate.model.words import in_words
 
 from .agents import AgentRegistry, agent_spec_of
 from .language.kinds import ConfigObject, Element
-from .language.lexer import spelling_hint
+from .language.spelling import spelling_hint
 
 
 class ConfigFinding(msgspec.Struct, frozen=True, kw_only=True):

@@ -30,12 +30,8 @@ from quorate.model.options import (
     no_effect_reason,
 )
 from quorate.model.options.cluster import SILENTLY_IGNORED_OPTIONS
-from quorate.model.options.lookup import (
-    invalid_number_warning,
-    invalid_value_warning,
-    overruled_option_warnings,
-    truncation_warnings,
-)
+from quorate.model.options.lookup import overruled_option_warnings, truncation_warnings
+from quorate.model.options.meta_values import invalid_number_warning, invalid_value_warning
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.reports import Diagnostic, Severity
 from quorate.model.rules import rule_problems
@@ -61,10 +57,10 @@ from .agents import AgentRegistry
 from .fencing_advice import format_missing_device
 from .language.constraints import ROLES
 from .language.kinds import CLONE_TAGS, ConfigObject, Element, id_of, kind_of, objects
-from .language.lexer import spelling_hint
 from .language.others import PROPERTY_SET_ID
 from .language.render import HIDDEN_VALUE
 from .language.resources import OP_ATTRIBUTES
+from .language.spelling import spelling_hint
 from .obscured import masked_pairs
 from .structure import MERGED_KEYWORDS, constraints
 

@@ -11,16 +11,17 @@ Source: crm(8), "Comments start with #"; tested against crmsh 4.4.
 
 from __future__ import annotations
 
-import difflib
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.model.sentences import LocalizedText, Sentence, say, with_remedy
+from quorate.model.sentences import LocalizedText, Sentence, with_remedy
 from quorate.model.text.escaping import invisible_character_names, replace_invisible
 from quorate.model.text.patterns import lazy_pattern
 from quorate.model.words import in_words
+
+from .spelling import spelling_hint
 
 LINE_CHARS_MAX = 1 << 20
 LINE_WORDS_MAX = 50_000  # Each word may become an XML element, so this bounds the time that a line takes.
@@ -306,14 +307,3 @@ class TokenCursor:
 
 def did_you_mean(name: str, known_names: Iterable[str]) -> str:
     return in_words(spelling_hint(name, known_names))
-
-
-def spelling_hint(name: str, known_names: Iterable[str]) -> LocalizedText:
-    """Return a "did you mean" message suffix with the closest known name, or "".
-
-    `name` itself is never suggested: if it is known, the problem is not its spelling.
-    """
-    matches = difflib.get_close_matches(
-        name, [candidate for candidate in known_names if candidate != name], n=1, cutoff=0.6
-    )
-    return say("checks.did-you-mean", name=matches[0]) if matches else ""
