@@ -13,7 +13,7 @@ from quorate.model.text.patterns import lazy_pattern
 
 NON_XML_CHARACTER = lazy_pattern("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 _INVALID_NAME = lazy_pattern("Invalid (?:attribute|tag) name (.*)")
-_UNDECODED_BYTES = range(0xDC80, 0xDD00)  # as "surrogateescape" keeps them
+_UNDECODED_BYTES = range(0xDC80, 0xDD00)  # Python keeps such a byte as a lone surrogate.
 
 
 def escape_non_xml(text: str) -> str:
