@@ -35,6 +35,7 @@ def latest_changes(directory: Path) -> Iterator[HistoryChange]:
     masker = SecretMasker()
     entries = ConfigurationHistory(directory).latest_changes(CHANGES_MAX)
     current = next((entry.cib for entry in reversed(entries) if entry.compressed_cib), None)
+    is_latest = True  # Since this entry, the cluster has only adjusted its own properties, and would do so again.
     for entry in reversed(entries):
         is_comparable = bool(entry.compressed_cib and entry.compressed_previous_cib)
         lines = format_difference(decompress_cib(entry.compressed_previous_cib), entry.cib) if is_comparable else []
@@ -50,12 +51,14 @@ def latest_changes(directory: Path) -> Iterator[HistoryChange]:
             objects=tuple(dict.fromkeys(_changed_ids(lines))),
             difference=tuple(line[:LINE_CHARACTERS_MAX] for line in lines[:DIFFERENCE_LINES_MAX]),
             omitted_lines=max(0, len(lines) - DIFFERENCE_LINES_MAX),
-            is_current=current is not None and bool(entry.compressed_cib) and _is_restored(current, entry.cib),
+            is_current=is_latest
+            or (current is not None and bool(entry.compressed_cib) and _is_restored(current, entry.cib)),
         )
+        is_latest = is_latest and entry.command == AUTOMATIC_CHANGE_LABEL
 
 
 def _is_restored(current: Cib, past: Cib) -> bool:
-    """Return whether the two differ only in what a restore keeps, such as the settings that follow a cluster property."""
+    """Return whether the two differ only in what a restore keeps, such as the list of nodes."""
     from ..history.restore import with_past_configuration  # It loads the scheduler, which the log does not need.
 
     try:
