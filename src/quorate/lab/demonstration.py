@@ -304,6 +304,29 @@ def missing_agents_message() -> str | None:
     return None
 
 
+def plan_demo(stack: QuorateStack, *, keep: bool, console: bool) -> LabPlan:
+    files = web_server_files() if has_nginx() else python_server_files()
+    # With `like_production`, the nodes get the settings that `quorate init` would write, a system log and a systemctl.
+    plan = stack.plan(NODES, token_ms=TOKEN_MS_DEFAULT, observe=[VIRTUAL_IP], files=files, like_production=keep)
+    if console:
+        enable_console(plan)
+    return plan
+
+
+def show_failover(stack: QuorateStack, lab: Laboratory, *, console: bool) -> tuple[str, str]:
+    """Start the cluster and kill its active node. Return the summary line, and a node that has seen the failover."""
+    victim = start_cluster(stack, lab)
+    survivor = next(node for node in NODES if node != victim)
+    if console:
+        fence_standbys(stack, lab, victim)
+    summary = kill_active_node(stack, lab, victim)
+    if console:
+        say(f"Powering {victim} on again")
+        lab.power_on(victim)
+        wait_for_all_nodes(stack, lab, survivor)
+    return summary, survivor
+
+
 def run_demo(engine: str, keep: bool, console: bool = False) -> int:
     """Run the demonstration and return the exit code.
 
@@ -319,24 +342,11 @@ def run_demo(engine: str, keep: bool, console: bool = False) -> int:
         # Each of these returns a message if something is missing on this machine.
         if problem := missing_prerequisite() or stack.missing_prerequisite() or missing_agents_message():
             raise DemoError(problem)
-        files = web_server_files() if has_nginx() else python_server_files()
-        # With `like_production`, the nodes get the settings that `quorate init` would write, a system log and a
-        # systemctl.
-        plan = stack.plan(NODES, token_ms=TOKEN_MS_DEFAULT, observe=[VIRTUAL_IP], files=files, like_production=keep)
-        if console:
-            enable_console(plan)
+        plan = plan_demo(stack, keep=keep, console=console)
         if keep and LAB_NAME in running_lab_names():
             Laboratory.named(LAB_NAME).close()  # Left over from an earlier demonstration.
         lab = Laboratory(plan, detached=keep, name=LAB_NAME if keep else None)
-        victim = start_cluster(stack, lab)
-        survivor = next(node for node in NODES if node != victim)
-        if console:
-            fence_standbys(stack, lab, victim)
-        summary = kill_active_node(stack, lab, victim)
-        if console:
-            say(f"Powering {victim} on again")
-            lab.power_on(victim)
-            wait_for_all_nodes(stack, lab, survivor)
+        summary, survivor = show_failover(stack, lab, console=console)
     except (LaboratoryError, StackError, DemoError) as error:
         if lab is not None:
             print_log_tails(stack, lab)
