@@ -115,7 +115,7 @@ def test_containers_constraints_and_properties(site: Site) -> None:
     fields = {"id": "both", "member.0": "db", "member.1": "web"}
     site.commit(site.submit(site.page("/configuration/new/group"), fields))
     refusal = site.edit({"do": "update", "id": "both", "members": ["web", "db"]})
-    assert refusal.status == 422 and "because of the order chain" in refusal.text  # The members keep their own order.
+    assert refusal.status == 422 and "(chain)" in refusal.text  # The members keep their own order.
     for path, fields in (
         ("edit/chain", {"do": "delete"}),
         ("edit/both", {"member.0": "web", "member.1": "db", "m.resource-stickiness": "5"}),

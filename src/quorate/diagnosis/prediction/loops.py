@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
-from quorate.core.scheduler.cluster import Resource
+from quorate.core.scheduler.cluster import GROUP, Resource
 from quorate.core.scheduler.cycles import find_cycles
 from quorate.model.sentences import Sentence, say
 
@@ -42,6 +42,9 @@ def _describe(schedule: Schedule, cycle: Collection[Step]) -> OrderLoop:
     )
     services = tuple(sorted({rsc.top_with_bundle.id for rsc in resources}))
     texts = tuple({repr(text): text for _, text in links}.values())
+    ends = {end for order in orders if order.id in ids for end in (*order.firsts, order.then)} & resources
+    groups = sorted({end.parent.id for end in ends if end.parent is not None and end.parent.kind is GROUP})
+    texts += tuple(say("prediction.loop-group", name=name) for name in groups)
     return OrderLoop(
         services=services,
         constraints=tuple(sorted({name for name, _ in links})),

@@ -263,7 +263,11 @@ def test_a_verdict_ends_when_a_rule_bans_the_next_node(subject, role, pingd, exp
     facts = facts_of(with_pingd("1"))
     reply = with_pingd(pingd).reply(failover_verdict=condense_verdict(facts, judge(facts)))
     cib = Cib.parse(reply.cib)
-    assert summarize_verdict(cib, NOW, reply, summarize_health(cib, NOW, reply)).answer.value == expected
+    points = summarize_health(cib, NOW, reply)
+    summary = summarize_verdict(cib, NOW, reply, points)
+    is_pinned = any(point.code.startswith("next-") for point in points)  # Then the status itself has the answer.
+    assert summary.answer.value == ("not-ready" if is_pinned else expected)
+    assert summary.is_current == (expected != "unknown")
 
 
 def test_a_new_verdict_replaces_one_from_a_clock_that_is_ahead():

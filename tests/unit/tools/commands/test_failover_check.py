@@ -41,7 +41,7 @@ STOPS = 'first-action="stop" then-action="stop" symmetrical="false"'
 LOOPS = {  # What is stored, what is added, and what the message must name.
     "two orders": (order("a", "web", "app"), order("b", "app", "web"), "app after web (a), web after app (b)"),
     "members": (order("a", "server", "app"), order("b", "app", "ip"), "app after server (a), ip after app (b)"),
-    "against a group": ("", order("b", "server", "ip"), "ip after server (b)"),
+    "against a group": ("", order("b", "server", "ip"), "ip after server (b), the order of the members of web"),
     "a set": (order("a", "web", "app"), SET, "web after app (b)"),
     "a clone": (order("a", "ping-clone", "app"), order("b", "app", "ping-clone"), "ping-clone after app (b)"),
     "a promotion": (PROMOTION, order("b", "app", "db-clone", 'then-action="promote"'), "db-clone after app (b)"),

@@ -16,6 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "votes-assumed": "票数未知，因此假定每个节点一票，且不计仲裁器",
     "loop": "{names:several} 的约束形成循环：{links:row}",
     "loop-order": "{then} 在 {first} 之后（{name}）",
+    "loop-group": "{name} 的成员顺序",
     "loop-apart": "{one} 与 {other} 分开（{name}）",
     "unsettled": "经过 {count} 次状态转换后集群仍在执行操作，因此最终位置未知",
     "successor-unknown": "不知道存储的另一个节点是哪个，因此无法确定是否有备库接替 {node}",

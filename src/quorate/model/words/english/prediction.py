@@ -16,6 +16,7 @@ SENTENCES: Mapping[str, str] = {
     "votes-assumed": "the votes are not known, so each node is assumed to have one, and arbiters are not counted",
     "loop": "the constraints of {names:several} form a cycle: {links:row}",
     "loop-order": "{then} after {first} ({name})",
+    "loop-group": "the order of the members of {name}",
     "loop-apart": "{one} apart from {other} ({name})",
     "unsettled": "the cluster would still be acting after {count} transitions, so the final places are not known",
     "successor-unknown": (
