@@ -30,6 +30,7 @@ from .trees import is_database, unread_fact
 _ABSENT_ERRORS = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG)
 _INSTALLED_DIRECTORIES = ("/etc", "/usr", "/opt", "/bin", "/sbin", "/lib", "/lib64", "/var/www")
 _STATE_DIRECTORIES = ("/var/lib", "/var/cache")
+_SOURCE_SUFFIXES = (".py", ".php", ".js", ".rb", ".pl", ".lua", ".html", ".htm")
 _KEY_STORE_SUFFIXES = (".der", ".p12", ".pfx", ".jks", ".keytab", ".key", ".jar", ".war")
 # Each installation generates these for itself. Other facts cover what a service needs of the system's tables.
 _OWN_FILES = tuple(
@@ -78,21 +79,23 @@ def _content_facts(
     path: str, status: os.stat_result, named_by: str, digester: FileDigester, digest_per_line: bool
 ) -> Iterator[ReadinessFact]:
     """Raises OSError."""
-    text = read_text_file(path)
+    text, is_own = read_text_file(path), any(fnmatchcase(path, pattern) for pattern in _OWN_FILES)
     if text is not None and "-----BEGIN " in text:
         from . import pem  # It loads a large library.
 
-        yield from pem.pem_facts(path, text, named_by, digester)
+        facts = pem.pem_facts(path, text, named_by, digester)
+        yield from (fact for fact in facts if not (is_own and fact.kind == "certificate-for"))
         text = pem.comparable_text(path, text, digester)
     elif _is_data(path, status, text):
         yield ReadinessFact("digest", path, DATA, named_by)
         yield from _stale_map_facts(path)
         return
-    if any(fnmatchcase(path, pattern) for pattern in _OWN_FILES):
+    if is_own:
         yield ReadinessFact("digest", path, DATA, named_by)
         return
     lines = {} if text is None else significant_lines(path, text)
-    digest = digester.digest_of_bytes(path) if text is None else digester.digest_of_lines(lines)
+    is_code = is_program(path) or path.endswith(_SOURCE_SUFFIXES) or is_below(path, ("/usr/share", "/usr/lib", "/lib"))
+    digest = digester.digest_of_bytes(path) if text is None else digester.digest_of_lines(lines, is_code=is_code)
     yield ReadinessFact("digest", path, digest, named_by)
     if digest_per_line:
         yield ReadinessFact("lines", path, digester.line_digests(lines), named_by)
