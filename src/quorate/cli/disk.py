@@ -135,7 +135,7 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
 
 
 def _create_disk(context: _DiskContext, force: bool) -> None:
-    cluster, arbiter = context.settings.cluster, _running_arbiter_on(context)
+    cluster, arbiter = context.settings.cluster, _used_arbiter_on(context)
     lease_ms = 0 if arbiter is None else drift_adjusted_ms(arbiter.lease_ms, arbiter.drift_ppm)
     header = disk_setup.create_disk(
         context.path, cluster, context.node_ids, context.keys, force=force, former_lease_ms=lease_ms
@@ -148,12 +148,20 @@ def _create_disk(context: _DiskContext, force: bool) -> None:
         click.echo("next: `quorate reload` on each node that runs, one after the other")
 
 
-def _running_arbiter_on(context: _DiskContext) -> Arbiter | None:
-    """Return the arbiter that has this device, if quorate runs on this node."""
+def _used_arbiter_on(context: _DiskContext) -> Arbiter | None:
+    """Return the arbiter that has this device, if some node may be using it."""
     arbiter = next(
         (disk.arbiter for disk in context.list_disks() if disk.path.resolve() == context.path.resolve()), None
     )
-    return arbiter if arbiter is not None and is_manager_running(context.settings) else None
+    return arbiter if arbiter is not None and _may_cluster_run(context.settings) else None
+
+
+def _may_cluster_run(node_settings: settings.Settings) -> bool:
+    """Return whether quorate runs here, or may run on a peer. The peer of a stopped node depends on the lease most."""
+    try:
+        return is_manager_running(node_settings) or bool(read_cluster_id(places.places(node_settings).state_dir))
+    except OSError:
+        return True
 
 
 @disk.command()

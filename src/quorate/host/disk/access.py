@@ -36,7 +36,7 @@ from quorate.host.linux import ioctl
 _BLKSSZGET, _BLKPBSZGET = ioctl.request(0x12, 104), ioctl.request(0x12, 123)  # linux/fs.h
 BUFFER_BYTES = 1024 * 1024  # more than a quorum disk needs
 
-_HEADER_BYTES = 2 * max(disk_format.BLOCK_SIZES)  # both copies
+_HEADER_BYTES = 2 * max(disk_format.BLOCK_SIZES)  # both copies, while the block size is not known
 
 _FAILURES_MAX = 4  # after this many consecutive failures, the device is reopened
 
@@ -132,7 +132,7 @@ class QuorumDisk:
         """Write one copy of a slot. `follows_read` means that `read_records` has just succeeded, which saves a read."""
         with self._device() as file:
             if not follows_read:
-                self._confirm_header(file.read(0, _HEADER_BYTES))
+                self._confirm_header(self._read_header(file))
             keys = self.keys
             if keys != self._header_keys:
                 write_header(file, self.header, keys)
@@ -164,13 +164,18 @@ class QuorumDisk:
                 records.append(Record(node_id=0, boot=disk_format.NO_BOOT))
         return tuple(records)
 
+    def _read_header(self, file: DiskFile) -> bytes:
+        """Read both copies and no slot. A slot's unreadable sector must not prevent the write that repairs it."""
+        return file.read(0, disk_format.record_at(self.header.block_bytes, 0, 0))
+
     def _confirm_header(self, data: bytes) -> None:
         """Adopt the header in `data`, the start of the device. Raises DiskError unless it is this disk's."""
         header = disk_format.read_again(data, self.header)
         if header is None:
+            path = self.file.path
             raise DiskError(
-                f"{self.file.path}: is not the quorum disk that was here before, and is no longer written; if nothing "
-                "else uses it, run `quorate disk init --force` once, then `quorate reload` on each node"
+                f"{path}: is not the quorum disk that was here before, and is no longer written; if nothing else uses "
+                f"it, run `quorate disk init --force --device {path}` once, then `quorate reload` on each node"
             )
         self.header = header
 
@@ -189,7 +194,7 @@ class QuorumDisk:
         """
         new_file = DiskFile(self.file.path)
         try:
-            self._confirm_header(new_file.read(0, _HEADER_BYTES))
+            self._confirm_header(self._read_header(new_file))
         except (OSError, DiskError):
             new_file.close()
             raise
@@ -205,7 +210,7 @@ class QuorumDisk:
 
     def write_letter(self, slot: int, poison_pill: Letter) -> None:
         """Write a poison pill to a slot."""
-        self._confirm_header(self.file.read(0, _HEADER_BYTES))
+        self._confirm_header(self._read_header(self.file))
         self.file.write(
             disk_format.letter_at(self.header.block_bytes, slot),
             disk_format.encode_letter(poison_pill, slot, self.header),

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import pytest
+from click.testing import CliRunner
 
+from quorate.cli import disk as disk_command
 from quorate.core.arbitration import disk, disk_format
 from quorate.core.arbitration.disk_format import Letter, Record
 from quorate.host import clock
 from quorate.host.disk import setup
-from quorate.host.disk.access import BUFFER_BYTES, DiskError, QuorumDisk, open_disk
-from quorate.model.arbiters import Operation, Verdict
+from quorate.host.disk.access import BUFFER_BYTES, DiskError, DiskFile, QuorumDisk, open_disk
+from quorate.model.arbiters import Arbiter, Operation, Verdict
 from tests.waiting import until
 
 from .test_disk_service import House, house  # noqa: F401 - a fixture
@@ -100,6 +104,32 @@ def test_one_blank_or_torn_copy_is_no_loss(opened: QuorumDisk, copy: int, offset
         assert opened.read_records()[0] == reopened.read_records()[0] == RECORD
 
 
+def test_the_advice_names_the_disk_because_there_may_be_three(opened: QuorumDisk) -> None:
+    REUSES["wiped"](opened.file.path)
+    with pytest.raises(DiskError, match=f"`quorate disk init --force --device {opened.file.path}`"):
+        opened.read_records()
+
+
+def test_a_slot_with_an_unreadable_sector_is_still_written(opened: QuorumDisk, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only a write repairs such a sector. With small blocks, it is close to the header."""
+    monkeypatch.setattr(DiskFile, "sector_bytes", lambda _: (512, 512))
+    monkeypatch.setattr(os, "O_DIRECT", 0)
+    make_anew(opened.file.path)
+    small = open_disk(opened.file.path, "c", KEYS)
+    read, bad_sector = small.file.read, disk_format.record_at(512, 0, 0)
+
+    def read_or_fail(offset: int, count: int) -> bytes:
+        if offset <= bad_sector < offset + count:
+            raise OSError(errno.EIO, "Input/output error")
+        return read(offset, count)
+
+    with closing(small.file):
+        with monkeypatch.context() as patch:
+            patch.setattr(small.file, "read", read_or_fail)
+            small.write_record(0, 0, RECORD)
+        assert small.read_records()[0] == RECORD
+
+
 def test_a_slot_is_not_reset_on_a_disk_that_is_reused_during_the_wait(opened: QuorumDisk) -> None:
     path = opened.file.path
     with pytest.raises(DiskError, match=LOST):
@@ -117,6 +147,21 @@ def test_a_new_disk_cannot_be_opened_while_the_former_lease_may_last(opened: Quo
     REUSES["wiped"](path)
     setup.create_disk(path, "c", (1, 2), KEYS, former_lease_ms=8000, sleep=sleep)
     assert waits == [8]
+
+
+@pytest.mark.parametrize(("cluster_id", "waits"), [("", False), ("an id", True)])
+def test_a_stopped_member_waits_for_the_lease_of_its_peer(
+    monkeypatch: pytest.MonkeyPatch, cluster_id: str, waits: bool
+) -> None:
+    context, create_disk = MagicMock(arbiter=Arbiter(name="disk", kind="disk")), MagicMock()
+    context.list_disks.return_value = [context]
+    monkeypatch.setattr(disk_command, "places", MagicMock())
+    monkeypatch.setattr(disk_command, "is_manager_running", lambda _: False)
+    monkeypatch.setattr(disk_command, "read_cluster_id", lambda _: cluster_id)
+    monkeypatch.setattr(disk_command, "_DiskContext", lambda *_: context)
+    monkeypatch.setattr(setup, "create_disk", create_disk)
+    assert CliRunner().invoke(disk_command.init).exit_code == 0
+    assert (create_disk.call_args.kwargs["former_lease_ms"] >= context.arbiter.lease_ms) == waits
 
 
 def test_the_holder_loses_its_vote_and_is_healthy_only_with_a_majority(house: House) -> None:  # noqa: F811
