@@ -15,8 +15,8 @@ from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor.headlines import headlines
 from quorate.tools.monitor.status import build_status
 from quorate.tools.monitor.text import format_simple_status
-from tests.unit.diagnosis.doctor.states import NOW
-from tests.unit.diagnosis.doctor.verdict_helpers import MATRIX
+from tests.unit.diagnosis.doctor.states import NOW, cluster
+from tests.unit.diagnosis.doctor.verdict_helpers import ALL_UP, MATRIX, SILENT
 from tests.unit.tools.monitor.monitor_helpers import run
 
 from .fake_manager import CIB, FakeManager
@@ -84,10 +84,17 @@ def test_monitoring_is_warned_of_what_is_down_and_not_of_a_node_in_standby() -> 
         ("the other nodes are in standby", "CLUSTER OK: 1 node online, 2 standby nodes, "),
         ("a service has failed on every node", "CLUSTER WARN: app is down"),
         ("the standby of an address has no carrier", "CLUSTER WARN: n2 could not serve"),
+        ("the arbiter is silent", "CLUSTER WARN: All services are running. The arbiter lock does not answer. If a"),
     ):
         state, more, _ = MATRIX[name]
         status = build_status(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more))
         assert status.headlines and format_simple_status(status).startswith(line)
+
+
+def test_monitoring_is_not_warned_of_an_arbiter_that_no_failover_needs() -> None:
+    state = cluster(ALL_UP, size=5)
+    status = build_status(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**SILENT))
+    assert format_simple_status(status).startswith("CLUSTER OK")
 
 
 def test_both_commands_begin_with_it(tmp_path: Path) -> None:

@@ -63,11 +63,18 @@ def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only
 
     points = summarize_health(Cib(cib), now, _without_slow_starts(reply) if outages_only else reply)
     # A node whose shutdown is blocked stays online, and nothing ends that state without an operator.
-    node_points = [
-        point for point in points if outages_only and (point.is_unfit_node or point.code == "shutdown-blocked")
+    risk_points = [
+        point
+        for point in points
+        if outages_only and (point.is_unfit_node or point.code == "shutdown-blocked" or _lacks_needed_arbiter(point))
     ]
     risk_lines = failover_risk_lines(reply) if outages_only else ()
-    return format_points(points, now, outages_only=outages_only) + format_points(node_points, now) + risk_lines
+    return format_points(points, now, outages_only=outages_only) + format_points(risk_points, now) + risk_lines
+
+
+def _lacks_needed_arbiter(point: HealthStatement) -> bool:
+    """Return whether the point says that an arbiter is silent, and that the next failover needs it."""
+    return point.code == "arbiter" and bool(point.message.fields["risk"])
 
 
 def failover_risk_lines(reply: StatusReply) -> tuple[str, ...]:
@@ -165,8 +172,7 @@ def format_points(points: Iterable[HealthStatement], now: int, *, outages_only: 
     for point in points:
         # The manager's banner says only that the arbiter (the quorum tie-breaker) does not answer. The point is
         # therefore kept if it also names a risk.
-        adds_detail = point.code == "arbiter" and bool(point.message.fields["risk"])
-        is_covered = point.code in _COVERED_BY_MANAGER and not adds_detail
+        is_covered = point.code in _COVERED_BY_MANAGER and not _lacks_needed_arbiter(point)
         is_important = point.level in ("warning", "error") or point.code in _SHOWN_NOTICES
         if point.rank in ranks and is_important and not is_covered:
             # The advice about a lost node is in the manager's line, which follows.
