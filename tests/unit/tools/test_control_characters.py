@@ -54,9 +54,10 @@ def test_the_refusal_is_part_of_an_xml_result(tmp_path: Path) -> None:
     assert f"argument 4 {REFUSAL}" in etree.fromstring(out).findtext("status/errors/error", "")
 
 
-def test_a_name_that_xml_forbids_is_refused(tmp_path: Path) -> None:
-    _, err = refusal_of(tmp_path, "crm_ticket", "-t", "t", "--set-attr", "a b", "--attr-value", "v", "--force")
-    assert "'a b' is not a valid name" in err
+@pytest.mark.parametrize(("name", "subject"), [("a b", "'a b'"), ("{a", "an argument"), ("{}", "an argument")])
+def test_a_name_that_xml_forbids_is_refused(tmp_path: Path, name: str, subject: str) -> None:
+    _, err = refusal_of(tmp_path, "crm_ticket", "-t", "t", "--set-attr", name, "--attr-value", "v", "--force")
+    assert f"{subject} is not a valid name" in err
 
 
 def test_quorates_own_commands_refuse_it_and_hide_no_other_error(capsys: pytest.CaptureFixture[str]) -> None:

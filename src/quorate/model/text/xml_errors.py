@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from quorate.model.text.patterns import lazy_pattern
 
 NON_XML_CHARACTER = lazy_pattern("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
-_INVALID_NAME = lazy_pattern("Invalid (?:attribute|tag) name (.*)")
+_INVALID_NAME = lazy_pattern("(?:Invalid|Empty) (?:attribute|tag) name(?: (.*))?")
 _UNDECODED_BYTES = range(0xDC80, 0xDD00)  # Python keeps such a byte as a lone surrogate.
 
 
@@ -27,7 +27,8 @@ def describe_xml_refusal(error: ValueError, words: Iterable[str]) -> str:
     A word with a forbidden character is named by its position, because it may be a password.
     """
     if name := _INVALID_NAME.fullmatch(str(error)):
-        return f"{name[1]} is not a valid name; use letters, digits, _ - and . , beginning with a letter"
+        subject = name[1] or "an argument"  # lxml does not quote a name that begins with a brace.
+        return f"{subject} is not a valid name; use letters, digits, _ - and . , beginning with a letter"
     if not str(error).startswith("All strings must be XML compatible"):
         return ""
     for position, word in enumerate(words, start=1):
