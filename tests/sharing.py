@@ -52,7 +52,11 @@ LONG = (
     "tests/simulation/test_prove.py",
     "tests/simulation/test_self_fencing.py",
     "tests/simulation/test_group.py",
+    "tests/cluster/test_console_in_browser.py",
+    "tests/cluster/test_demo_console.py",
     "tests/console/test_browser.py",
+    "tests/console/test_edits_in_browser.py",
+    "tests/console/test_sessions_in_browser.py",
     "tests/console/test_forms_in_browser.py",
 )
 
