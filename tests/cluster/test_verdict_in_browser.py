@@ -113,6 +113,12 @@ def test_a_cycle_of_orders_is_refused_and_named(lab: LiveLab) -> None:
         output_of(lab, "crm configure delete back")
 
 
+def test_a_ban_from_the_standby_warns(lab: LiveLab) -> None:
+    warning = output_of(lab, f"crm configure location ban web -inf: {active_and_standby(lab)[1]}")
+    output_of(lab, "crm configure delete ban")
+    assert "web could no longer fail over" in warning
+
+
 def test_the_answer_returns_by_itself_after_a_move(lab: LiveLab) -> None:
     output_of(lab, "quorate doctor")
     active, _ = active_and_standby(lab)

@@ -11,7 +11,7 @@ import shutil
 import click
 import msgspec
 
-from quorate.analysis.drill.for_doctor import MONITORING_TIMEOUT_S, TIMEOUT_S, with_node_comparison
+from quorate.analysis.drill.for_doctor import with_node_comparison
 from quorate.analysis.drill.renewal import renew_verdict
 from quorate.analysis.drill.verdict import judge_and_publish
 from quorate.base.locations import config_path
@@ -96,7 +96,6 @@ def doctor(
         os.environ,
         is_polled=brief or reuse,
         is_for_verdict=is_judged,
-        timeout_s=MONITORING_TIMEOUT_S if brief else TIMEOUT_S,
     )
     diagnosis = examine_cluster(collected_data.facts)
     failover = judge_and_publish(collected_data, diagnosis) if is_judged else NO_VERDICT

@@ -26,8 +26,7 @@ from .check import ReadinessCheckResult, compare_nodes, store_result
 from .services import find_services
 
 CHECK_AGE_S_MAX = 30 * 86_400  # For this long, a check that has failed is remembered.
-TIMEOUT_S = 60.0
-MONITORING_TIMEOUT_S = 15.0
+_TIMEOUT_S = 120.0  # A busy node needs up to 2.5 s for each service.
 _NOT_COMPARED = "whether every node could start the services"
 
 
@@ -37,7 +36,6 @@ def with_node_comparison(
     *,
     is_polled: bool,
     is_for_verdict: bool = True,
-    timeout_s: float = TIMEOUT_S,
 ) -> GatheredFacts:
     """Return the facts with what would keep a node from starting a service now.
 
@@ -66,7 +64,7 @@ def with_node_comparison(
     environ = {**environ, "QUORATE_RUN": facts.settings.run_dir}
     status = replace(status, nodes=tuple(node for node in status.nodes if node.name in responders))
     try:
-        result = compare_nodes(environ, status, facts.cib, names, timeout_s=timeout_s)
+        result = compare_nodes(environ, status, facts.cib, names, timeout_s=_TIMEOUT_S)
     except CommandFailed as failure:
         return replace(gathered, uninspected=(*gathered.uninspected, f"{_NOT_COMPARED}: {failure.message}"))
     return with_comparison_result(_store_failures(gathered, environ, result), result, earlier)

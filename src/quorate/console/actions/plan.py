@@ -23,7 +23,7 @@ from quorate.core.access import changes
 from quorate.core.access.visible import RESOURCE_TAGS, hidden_names, mentions_any, resource_ids_in
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.diagnosis.doctor import DoctorFacts, Finding, RunningClusterFacts, Severity, examine_cluster
-from quorate.diagnosis.doctor.verdict_summary import describe_failed_starts
+from quorate.diagnosis.doctor.move_obstacles import describe_failed_starts, format_loops
 from quorate.diagnosis.prediction import (
     CibChanges,
     Event,
@@ -35,7 +35,7 @@ from quorate.diagnosis.prediction import (
     estimate_outages,
     predict_with_transitions,
 )
-from quorate.diagnosis.prediction.text import format_loops, format_primaries
+from quorate.diagnosis.prediction.text import format_primaries
 from quorate.diagnosis.prediction.timetable import Timetable
 from quorate.diagnosis.prediction.timetable import recorded_durations as durations_in_status
 from quorate.model import entries

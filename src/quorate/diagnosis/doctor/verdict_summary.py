@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import zlib
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
@@ -22,9 +22,9 @@ from quorate.model.state.failover_verdict import READY_AGE_S_MAX, FailoverAnswer
 from quorate.model.values import INFINITY, boolean
 
 from .findings import HealthStatement, VerdictRank
+from .move_obstacles import describe_age
 from .service_list import list_services
 
-_AGE_UNITS = (("days", 86_400), ("hours", 3600), ("minutes", 60))
 # The points of the health summary with which a service would stay down, whatever the nodes have installed.
 _BLOCKING_POINTS = frozenset(
     """next-alone next-resting next-quorum next-failed next-banned next-unready next-unhealthy next-apart
@@ -155,7 +155,7 @@ def _summarize_current(verdict: StoredVerdict, now: int) -> VerdictSummary:
         "verdict.line" if answer is FailoverAnswer.READY and not twice else "verdict.line-with-gaps",
         answer=_describe_answer(answer, services),
         twice=twice,
-        age=_describe_age(now - verdict.checked_at),
+        age=describe_age(now - verdict.checked_at),
     )
     return VerdictSummary(
         answer=answer, message=message, checked_at=verdict.checked_at, is_current=True, services=services
@@ -163,7 +163,7 @@ def _summarize_current(verdict: StoredVerdict, now: int) -> VerdictSummary:
 
 
 def _describe_outdated(verdict: StoredVerdict, now: int) -> Sentence:
-    age, services = _describe_age(now - verdict.checked_at), verdict.services
+    age, services = describe_age(now - verdict.checked_at), verdict.services
     if names := tuple(service.service for service in services if service.answer is FailoverAnswer.NOT_READY):
         return say("verdict.outdated-not-ready", age=age, names=names, twice=_describe_overlaps(services))
     names = tuple(service.service for service in services if service.may_run_twice)
@@ -173,20 +173,6 @@ def _describe_outdated(verdict: StoredVerdict, now: int) -> Sentence:
 def _describe_overlaps(services: Sequence[StoredServiceVerdict]) -> LocalizedText:
     names = tuple(service.service for service in services if service.may_run_twice)
     return say("verdict.line-twice", names=names) if names else ""
-
-
-def describe_failed_starts(verdict: StoredVerdict, starts: Collection[tuple[str, str]], now: int) -> list[Sentence]:
-    """Return a message for each node of those (primitive, node) pairs that come from the verdict."""
-    known = [start for start in verdict.failing_starts if start in starts]
-    return [
-        say(
-            "verdict.found-failing",
-            age=_describe_age(now - verdict.checked_at),
-            node=node,
-            names=tuple(name for name, other in known if other == node),
-        )
-        for node in dict.fromkeys(node for _, node in known)
-    ]
 
 
 def round_up_to_seconds(milliseconds: int) -> int:
@@ -207,10 +193,3 @@ def _describe_answer(answer: FailoverAnswer, services: Sequence[StoredServiceVer
     if len(outages_ms) < len(services) or not any(outages_ms):
         return say("verdict.line-ready")
     return say("verdict.line-ready-in", seconds=round_up_to_seconds(max(outages_ms)))
-
-
-def _describe_age(seconds: int) -> Sentence:
-    for unit, unit_s in _AGE_UNITS:
-        if seconds >= 2 * unit_s:
-            return say(f"verdict.{unit}-ago", count=seconds // unit_s)
-    return say("verdict.seconds-ago", count=max(0, seconds))

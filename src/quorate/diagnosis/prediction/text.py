@@ -21,10 +21,6 @@ def format_services(prediction: Prediction) -> list[LocalizedText]:
     return [*map(_format_set, sets.values()), *prediction.unknowns]
 
 
-def format_loops(prediction: Prediction) -> list[Sentence]:
-    return [say("verdict.stuck", names=loop.services, loop=loop.description) for loop in prediction.loops]
-
-
 def format_primaries(prediction: Prediction) -> list[Sentence]:
     """Return a message for each node whose primary is affected, which says how to move the primary first."""
     return list({primary.node: _format_primary(primary) for primary in prediction.primaries}.values())

@@ -93,7 +93,7 @@ class ForwardedRequest(msgspec.Struct, frozen=True, kw_only=True, tag="for"):
     request: protocol.Request
 
 
-DOCTOR_SECONDS_MAX = 180  # How long the doctor may take for a `NodeQuery`.
+DOCTOR_SECONDS_MAX = 300  # How long the doctor may take for a `NodeQuery`.
 
 
 class NodeQuery(msgspec.Struct, frozen=True, kw_only=True, tag="node-query"):

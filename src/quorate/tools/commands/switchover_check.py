@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from quorate.core.scheduler.outcome import primitives
 from quorate.diagnosis.doctor import lost_services_of
 from quorate.diagnosis.doctor.drills import readiness_finding
-from quorate.diagnosis.doctor.verdict_summary import describe_failed_starts
+from quorate.diagnosis.doctor.move_obstacles import describe_failed_starts, format_loops
 from quorate.diagnosis.prediction import (
     CibChanges,
     Event,
@@ -26,7 +26,7 @@ from quorate.diagnosis.prediction import (
     predict_with_estimates,
     predict_with_transitions,
 )
-from quorate.diagnosis.prediction.text import format_failure, format_loops, format_primaries, format_services
+from quorate.diagnosis.prediction.text import format_failure, format_primaries, format_services
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.drills import ReadinessProblem
 from quorate.model.words import in_words
