@@ -18,8 +18,6 @@ from quorate.model.sentences import LocalizedText
 
 FACTS_MAX: Final = 20_000  # per service and node
 PATHS_MAX: Final = 3000  # the most paths that one service may name
-BLANK: Final = "blank"  # in place of the digest of a file that has only comments
-DATA: Final = "data"  # in place of the digest of a file that differs between equal nodes, such as a log
 
 
 class ReadinessFact(msgspec.Struct, frozen=True, array_like=True):
@@ -91,15 +89,6 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     addresses: tuple[str, ...] = ()  # the node's own IP addresses, without the virtual IPs
     verdicts: tuple[AgentVerdict, ...] = ()
     boot: BootFacts | None = None  # the answer to `is_boot_only`
-
-
-class Comparison(msgspec.Struct, frozen=True, kw_only=True):
-    """What was compared for one primitive between a node and the node where it runs."""
-
-    service: str
-    node: str
-    reference: str
-    items: dict[str, tuple[str, ...]]  # the names by topic, such as "files"
 
 
 _decoder = msgspec.msgpack.Decoder(Readiness)

@@ -19,7 +19,8 @@ from typing import Literal
 
 import msgspec
 
-from quorate.model.readiness import Comparison, PrimitiveReport, Readiness, ReadinessFact
+from quorate.model.comparison import Comparison
+from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import ReadinessProblem
 

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from quorate.model.readiness import DATA, ReadinessFact
+from quorate.model.comparison import DATA
+from quorate.model.readiness import ReadinessFact
 
 from .compared_service import ComparedService
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.model.readiness import BLANK, DATA, ReadinessFact
+from quorate.model.comparison import BLANK, DATA
+from quorate.model.readiness import ReadinessFact
 from quorate.model.sentences import LocalizedText, say
 
 from .compared_service import ComparedService, Problems

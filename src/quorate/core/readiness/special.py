@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 
+from quorate.model.comparison import BLANK
 from quorate.model.dates.time import clamp_to_calendar
-from quorate.model.readiness import BLANK
 from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_digits
 

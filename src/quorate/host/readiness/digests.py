@@ -13,7 +13,7 @@ import stat
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from quorate.core.readiness.node_names import shared_networks
-from quorate.model.readiness import BLANK
+from quorate.model.comparison import BLANK
 from quorate.model.secrets import names_a_secret
 
 READ_BYTES_MAX = 1024**3  # per check

@@ -11,7 +11,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
 
 from quorate.core.readiness.runtime_paths import has_runtime_name, is_created_at_runtime
-from quorate.model.readiness import DATA, ReadinessFact
+from quorate.model.comparison import DATA
+from quorate.model.readiness import ReadinessFact
 
 from .digests import FileDigester, significant_lines
 from .loaded import is_program

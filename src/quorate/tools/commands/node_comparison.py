@@ -18,8 +18,9 @@ from quorate.diagnosis.doctor.dependencies import prerequisite_finder
 from quorate.model.boot import UNIT_CLASSES
 from quorate.model.cib import Cib
 from quorate.model.cib.resolved import resolved
+from quorate.model.comparison import Comparison
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.readiness import Comparison, CouldStart, Readiness, decode_readiness
+from quorate.model.readiness import CouldStart, Readiness, decode_readiness
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import ReadinessProblem
 from quorate.model.words import in_words
