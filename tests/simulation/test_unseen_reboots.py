@@ -14,7 +14,7 @@ from quorate.core.replication import view_change
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.incident_text.summary import format_cause
-from quorate.model.incidents import Incident, IncidentCause
+from quorate.model.incidents import Incident, IncidentCause, Side
 from quorate.simulation.cluster import FenceDevice
 from tests.simulation.regressions import assert_catches
 
@@ -97,7 +97,7 @@ def test_a_heartbeat_that_is_read_after_a_pause_counts_from_its_start(heard_s: i
     reader.on_paused(100 * SECOND, group.Diagnosis(code="paused", peer=None, link=None, fields={"gap_ms": "30000"}))
     view = group.View(id=(1, 2, 0), nodes=(2,), members=(2,), transitional=(2,))
     event = group.ViewChanged(view=view, last_contacts=((1, heard_s * SECOND, 0),))
-    assert reader.describe_loss(event, 1, "n{}".format, now, now).last_healthy_at == healthy_s * SECOND
+    assert reader.describe_loss(event, 1, "n{}".format, now, now, Side()).last_healthy_at == healthy_s * SECOND
 
 
 def test_services_that_a_node_stops_beside_frozen_peers_are_an_outage() -> None:
