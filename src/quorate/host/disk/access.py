@@ -172,10 +172,10 @@ class QuorumDisk:
         """Adopt the header in `data`, the start of the device. Raises DiskError unless it is this disk's."""
         header = disk_format.read_again(data, self.header)
         if header is None:
-            path = self.file.path
+            # The command has no path, because a peer may shorten the text, and a part of a path may be another device.
             raise DiskError(
-                f"{path}: is not the quorum disk that was here before, and is no longer written; if nothing else uses "
-                f"it, run `quorate disk init --force --device {path}` once, then `quorate reload` on each node"
+                f"{self.file.path}: is not the quorum disk that was here before, and is no longer written; if nothing "
+                "else uses it, run `quorate disk init --force --device PATH` once, then `quorate reload` on each node"
             )
         self.header = header
 
