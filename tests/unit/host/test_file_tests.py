@@ -6,7 +6,8 @@ import pytest
 
 from quorate.base.checks import programs
 from quorate.host import file_tests
-from quorate.host.file_tests import UnitCommand, build_program_test, expand_arguments, run_file_tests
+from quorate.host.file_tests import run_file_tests
+from quorate.host.readiness.unit_commands import UnitCommand, build_program_test, expand_arguments
 from quorate.model.cib import Cib
 from tests.unit.host.unit_helpers import install_units
 
