@@ -18,6 +18,10 @@ from quorate.cli.replay import format_replay
 from quorate.model.ids import SECOND
 from quorate.model.messages import peer_requests, protocol
 from quorate.simulation.cluster import SimulatedCluster
+from quorate.simulation.engines import EnginesFactory
+from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.engines.views_node import ViewsEngines
+from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed, Exit
@@ -44,9 +48,12 @@ class Failover(NamedTuple):
     lost_at_s: int
 
 
-def record_failover(directory: Path, fault: Callable[[SimulatedNode], None]) -> Failover:
+def record_failover(
+    directory: Path, fault: Callable[[SimulatedNode], None], token_ms: int = 1000, engine: EnginesFactory = ViewsEngines
+) -> Failover:
     tapes, world = Tapes(every=100_000), World(5)
-    cluster = SimulatedCluster.from_settings(world, build.settings("token_ms = 1000\n", nodes=3), CIB.encode())
+    settings = build.settings(f"token_ms = {token_ms}\n", nodes=3)
+    cluster = SimulatedCluster.from_settings(world, settings, CIB.encode(), engine)
     for node in cluster.nodes.values():
         node.make_manager = tapes.make
         node.machine.disk.incidents = b""  # The node keeps an incident record.
@@ -98,6 +105,16 @@ def test_a_hang_is_re_enacted_with_its_fencing_delay(hang: Failover) -> None:
     assert what_if.comparison_document(comparison)["real"]["fenced"] == ("n1",)
     text = "\n".join(what_if.format_comparison(msgspec.structs.replace(comparison, times_agree=False)))
     assert "the outcome that it had" not in text and "OTHER TIMES" in text
+
+
+def test_a_power_loss_that_the_device_reports_does_not_wait_for_the_token(tmp_path: Path) -> None:
+    def cut_power(node: SimulatedNode) -> None:
+        PowerCut(node=node.name).inject(node.environment)
+
+    failover = record_failover(tmp_path, cut_power, 6500, HeartbeatEngines)
+    comparison = what_if.compare_outcomes(coverage.find_in_report(failover.report, "last"), "token_ms=20000")
+    assert comparison.times_agree
+    assert all(row.outcome.outages_ns["shop"][1] < 5 * SECOND for row in comparison.rows)
 
 
 @pytest.mark.parametrize(("seconds", "agree"), [(36, True), (34, True), (20, False), (45, False), (None, False)])

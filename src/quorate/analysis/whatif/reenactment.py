@@ -11,6 +11,7 @@ unknown, so the caller supplies an assumption.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 
 import msgspec
 
@@ -27,9 +28,12 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.incidents import Fact, FactKind
 from quorate.model.messages import protocol
 from quorate.model.return_codes import OCF_ERROR, OCF_OK, OCF_PROMOTED
-from quorate.model.settings.agreed import SETTINGS_SET_ID
+from quorate.model.settings.agreed import SETTINGS_SET_ID, agreed_settings
 from quorate.model.values import is_true
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
+from quorate.simulation.engines import EnginesFactory
+from quorate.simulation.engines.heartbeat import HeartbeatEngines
+from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.faults.nodes import MachinePause, PowerCut, ServiceDies
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.idle import busy_reason
@@ -224,7 +228,7 @@ def reenact(script: IncidentScript, assumed_ns: AssumedDurations, seed: int = 1)
         msgspec.structs.replace(script.configuration, node=name, file_settings=None, obsolete_edit=None)
         for name, _, _ in script.configuration.nodes
     ]
-    cluster = _RecordedCluster(world, nodes, _simulated_cib(script.cib))
+    cluster = _RecordedCluster(world, nodes, _simulated_cib(script.cib), engine=_select_engines(script))
     cluster.fence_results = {target: list(results) for target, results in script.fence_results.items()}
     cluster.agents = agents = _RecordedAgents(cluster.random_between, script, {})
     _form_cluster(cluster, script)
@@ -255,6 +259,20 @@ def reenact(script: IncidentScript, assumed_ns: AssumedDurations, seed: int = 1)
         elif world.now - idle_since > QUIET_NS:
             break
     return tuple(recorder.facts)
+
+
+def _select_engines(script: IncidentScript) -> EnginesFactory:
+    """Return the real engine if a node lost its power and was fenced, and otherwise the fast model.
+
+    Only the real engine reports a silent node, so that its fence device's "off" can end the wait for the token.
+    """
+    configuration = script.configuration
+    agreed = agreed_settings(script.cib) or configuration.file_settings
+    lost_nodes = {event.node for event in script.external_events if event.kind is ExternalEventKind.NODE_LOST}
+    was_fenced = any(succeeded for node in lost_nodes for succeeded, _ in script.fence_results.get(node, ()))
+    if not was_fenced or configuration.engine != "heartbeat" or agreed is None:
+        return ViewsEngines
+    return partial(HeartbeatEngines, agreed=msgspec.structs.replace(agreed, token_ms=configuration.token_ms))
 
 
 def _is_node_booting(cluster: SimulatedCluster) -> bool:

@@ -19,6 +19,7 @@ from quorate.core.messaging.replay import ReplayWindow
 from quorate.model.engine import group, wire
 from quorate.model.ids import NodeId
 from quorate.model.self_fencing.promises import Renewals
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
 from quorate.simulation.node import NodeEnvironment, SimulatedNode
@@ -69,20 +70,24 @@ class Datagram:
 class HeartbeatEngines:
     """The engines of a cluster, and the transport between them.
 
-    Each node's `settings.file_settings` (the parsed quorate.toml) must be set.
+    Each node's `settings.file_settings` (the parsed quorate.toml) must be set, unless `agreed` stands in for it.
     """
 
-    def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
+    def __init__(
+        self, world: World, network: Network, settings: ManagerConfiguration, agreed: AgreedSettings | None = None
+    ) -> None:
         self._network = network
+        self._agreed = agreed
         self._sequence = 0
 
     def node(
         self, machine: SimulatedMachine, environment: NodeEnvironment, settings: ManagerConfiguration
     ) -> SimulatedNode:
-        assert settings.file_settings is not None
+        agreed = settings.file_settings or self._agreed
+        assert agreed is not None
         peers = tuple((NodeId(number), name) for name, number, _ in settings.nodes if name != machine.name)
         configuration = ReducedHeartbeatConfiguration(
-            agreed=settings.file_settings,
+            agreed=agreed,
             node=NodeId(machine.id),
             nodes=tuple(NodeConfiguration(id=NodeId(number), name=name) for name, number, _ in settings.nodes),
             links=tuple(

@@ -1,7 +1,7 @@
 """Simulated nodes whose engine (the membership and messaging layer) is the fast model in `views`, which sends no
 packets.
 
-`python -m tests.campaigns --daily` and `--life`, `quorate prove` and `quorate what-if` use them.
+`python -m tests.campaigns --daily` and `--life`, `quorate prove` and most runs of `quorate what-if` use them.
 """
 
 from __future__ import annotations
