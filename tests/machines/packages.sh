@@ -95,6 +95,7 @@ need_all() { # Some of these tests have Debian's paths.
     need strace strace strace strace strace
     need gdb gdb gdb gdb gdb
     need chromium chromium - chromium chromium
+    need certutil libnss3-tools nss-tools mozilla-nss-tools nss
     need dbus-daemon dbus dbus-daemon dbus-1 dbus
     need dbus-send dbus dbus-tools dbus-1 dbus
     need systemd-analyze systemd systemd systemd systemd
