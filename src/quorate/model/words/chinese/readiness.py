@@ -45,7 +45,7 @@ SENTENCES: Mapping[str, str] = {
     "wrong-key": "{path} 中的密钥与 {certificate} 中的证书不匹配",
     "unwritable": "用户 {value} 无法写入 {name}",
     "stale-map": "{name} 缺少 {by} 中的条目：请对该文件运行 `postmap` 或 `postalias`",
-    "push-files": "要使服务的文件保持一致，请在其元属性 `files` 中列出它们，并运行 `quorate service push`",
+    "push-files": "要使服务的文件保持一致，请在其元属性 `files` 中列出它们，并运行 `quorate service push NAME`",
     "coverage": "{parts:listed}",
     "no-coverage": "无",
     "settings": "机器的设置",

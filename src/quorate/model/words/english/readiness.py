@@ -47,7 +47,7 @@ SENTENCES: Mapping[str, str] = {
     "wrong-key": "the key in {path} does not belong to the certificate in {certificate}",
     "unwritable": "the user {value} cannot write {name}",
     "stale-map": "{name} lacks entries of {by}: run `postmap` or `postalias` on that file",
-    "push-files": "to keep a service's files equal, name them in its meta attribute `files`, and run `quorate service push`",
+    "push-files": "to keep a service's files equal, name them in its meta attribute `files`, and run `quorate service push NAME`",
     "coverage": "{parts:listed}",
     "no-coverage": "nothing",
     "settings": "the machines' settings",
