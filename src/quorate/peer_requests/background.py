@@ -43,9 +43,12 @@ def inspect_in_child(config: Path, task: peer_requests.PeerTask) -> peer_request
 
 
 def _answer_parent(config: Path) -> None:
-    os.nice(10)
     executor = PeerRequestExecutor(config, SecretStore(places(read_settings(config)).secrets_dir))
     task = peer_requests.decode_request(sys.stdin.buffer.read()).work
+    if not isinstance(
+        task, CouldStart
+    ):  # That lowers its own priority, but only so far that it can give way to a stop.
+        os.nice(10)
     sys.stdout.buffer.write(peer_requests.encode(executor.execute_request(task)))
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import re
 import time
 from collections.abc import Callable, Hashable
 from pathlib import Path
@@ -30,12 +31,14 @@ SETTLE_S_MAX = 300  # A cluster whose attributes change all the time is checked 
 REPAIR_S = 600  # A repair is noticed before the alert about a failing start is due.
 PAUSE_FACTOR = 10  # After each run, the pause is this many times as long as the run.
 _RUN_SECONDS_MAX = 600
+_CONFIGURATION_VERSION = re.compile(rb'epoch="(\d+)"')  # in the root element of the CIB
 
 
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """What the DC sees while it has nothing to do."""
 
-    state: Hashable  # It changes whenever the verdict may have become outdated.
+    state: Hashable  # The configuration, the members and their protection. A change usually outdates the verdict.
+    activity: Hashable = None  # It changes with each action and attribute, which often leave the verdict as it is.
     verdict: StoredVerdict | None
 
 
@@ -43,14 +46,18 @@ class RenewalSchedule:
     """Decides when to start the program. Times are seconds of a steady clock, except for `wall_s`."""
 
     def __init__(self) -> None:
-        self._seen_state: Hashable = None
-        self._checked_state: Hashable = None
+        self._seen: tuple[Hashable, Hashable] | None = None  # a state and an activity
+        self._checked: tuple[Hashable, Hashable] | None = None
+        self._activity_pause_s = 0  # It grows while the activity alone causes one run after another.
         self._changed_at: float | None = None  # when the state was first seen to differ from the checked one
         self._ran_at = self._paused_until = float("-inf")
 
     def is_due(self, observation: Observation, now: float, wall_s: float) -> bool:
-        is_settled, self._seen_state = observation.state == self._seen_state, observation.state
-        if observation.state != self._checked_state:
+        seen = observation.state, observation.activity
+        is_settled, self._seen = seen == self._seen, seen
+        if self._has_only_activity() and now < self._ran_at + self._activity_pause_s:
+            return False
+        if seen != self._checked:
             self._changed_at = now if self._changed_at is None else self._changed_at
             return now >= self._paused_until and (is_settled or now - self._changed_at >= SETTLE_S_MAX)
         if now < max(self._paused_until, self._ran_at + REPAIR_S):
@@ -61,9 +68,15 @@ class RenewalSchedule:
         return not 0 <= wall_s - verdict.checked_at < RENEWAL_AGE_S
 
     def record_run(self, began_at: float, now: float, *, has_failed: bool) -> None:
-        self._checked_state, self._changed_at = None if has_failed else self._seen_state, None
+        longer_pause_s = min(max(2 * self._activity_pause_s, POLL_S), SETTLE_S_MAX)
+        self._activity_pause_s = longer_pause_s if self._has_only_activity() else 0
+        self._checked, self._changed_at = None if has_failed else self._seen, None
         self._ran_at = now
         self._paused_until = now + max(PAUSE_FACTOR * (now - began_at), REPAIR_S if has_failed else 0)
+
+    def _has_only_activity(self) -> bool:
+        seen, checked = self._seen, self._checked
+        return seen is not None and checked is not None and seen != checked and seen[0] == checked[0]
 
 
 class VerdictRenewer:
@@ -102,14 +115,15 @@ class VerdictRenewer:
         except CommandFailed:
             return None
         state = (
-            version.data,
+            tuple(_CONFIGURATION_VERSION.findall(version.data or b"")),
+            status.updates and status.updates.serial,
             status.view,
             tuple(message.code for message in status.banner_messages),
             tuple(arbiter.is_silent for arbiter in status.arbiters),
             tuple(entry.promise.off_ms for entry in status.promises),
             tuple((fence.id, fence.state) for fence in status.fences),
         )
-        return Observation(state=state, verdict=status.failover_verdict)
+        return Observation(state=state, activity=version.data, verdict=status.failover_verdict)
 
     def _renew(self) -> str:
         """Run the program, and return why it has failed, or ""."""

@@ -48,3 +48,14 @@ def test_a_long_run_is_followed_by_a_long_pause():
 )
 def test_a_failure_is_checked_again_every_ten_minutes(options):
     assert run_times(lambda now: "same", 1300, **options) == [10, 610, 1210]
+
+
+def test_an_attribute_that_changes_all_day_causes_ever_fewer_runs():
+    schedule, times = RenewalSchedule(), []
+    for now in range(0, 3600, POLL_S):
+        observation = Observation(state=now >= 3000, activity=now // 30, verdict=TESTED)
+        if schedule.is_due(observation, now, now):
+            times.append(now)
+            schedule.record_run(now, now + 1, has_failed=False)
+    assert times[:3] == [10, 40, 70] and len([time for time in times if 1000 <= time < 3000]) <= 7
+    assert 3010 in times  # A change of the configuration or the members does not wait.

@@ -11,14 +11,16 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from quorate.core.scheduler import unpack
+from quorate.core.scheduler import Cluster, unpack
 from quorate.diagnosis.doctor import summarize_health, summarize_verdict
 from quorate.diagnosis.doctor.drills import TEST_CODES
 from quorate.diagnosis.doctor.facts import NodeComparison, SkippedCheck
+from quorate.model.agents.kinds import holds_data
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.state.drills import ServiceReadinessCheck
 from quorate.model.state.failover_verdict import RENEWAL_AGE_S, SERVICES_MAX, StoredVerdict
+from quorate.model.update import PER_NODE_STEPS
 from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.failure import CommandFailed
 
@@ -59,8 +61,8 @@ def with_node_comparison(
             gathered, facts=replace(facts, comparison=earlier or NodeComparison(at=facts.now, nodes=responders))
         )
     # The sandbox of a test keeps the file systems busy, and could delay a stop.
-    if _is_busy(facts.cib, status, facts.now):
-        return _without_comparison(gathered, "actions are in progress")
+    if obstacle := _find_obstacle(unpack(facts.cib.root, facts.now), status, is_polled=is_polled):
+        return _without_comparison(gathered, obstacle)
     environ = {**environ, "QUORATE_RUN": facts.settings.run_dir}
     status = replace(status, nodes=tuple(node for node in status.nodes if node.name in responders))
     try:
@@ -155,7 +157,19 @@ def _skipped_checks(result: ReadinessCheckResult) -> Iterator[SkippedCheck]:
             yield SkippedCheck(node=omission.node, services=omission.primitive_ids or all_ids, text=omission.text)
 
 
-def _is_busy(cib: Cib, status: StatusReply, now: int) -> bool:
-    return any(
-        resource.pending_task not in (None, "Monitoring") for resource in unpack(cib.root, now).all_resources
-    ) or any(fence.state == "pending" for fence in status.fences)
+def _find_obstacle(cluster: Cluster, status: StatusReply, *, is_polled: bool) -> str:
+    """Return why the nodes must not run the tests now, or ""."""
+    is_fencing = any(fence.state == "pending" for fence in status.fences)
+    if is_fencing or any(rsc.pending_task not in (None, "Monitoring") for rsc in cluster.all_resources):
+        return "actions are in progress"
+    if not is_polled:
+        return ""
+    # An unmount by hand ends no test, so the disk could stay in use while somebody mounts it on another node.
+    if (
+        cluster.options.maintenance_mode
+        or any(node.maintenance for node in cluster.nodes)
+        or any(not rsc.managed and holds_data(rsc.agent_type or "") for rsc in cluster.all_resources)
+    ):
+        return "during maintenance, only a check that you start does that"
+    run = status.updates.run if status.updates is not None else None
+    return "a node is being updated" if run is not None and run.step in PER_NODE_STEPS else ""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 from msgspec.structs import replace
 
@@ -14,6 +16,7 @@ from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness,
 from quorate.model.sentences import say
 from quorate.model.state.drills import DrillRecord
 from quorate.model.state.failover_verdict import format_verdict, parse_verdict
+from quorate.model.update import Updates, UpdateStep
 from quorate.model.words import in_words
 from quorate.tools.commands import node_comparison
 from quorate.tools.doctor.gathering import GatheredFacts
@@ -51,13 +54,13 @@ class Nodes:
         self.checks |= {entry.service: entry for entry in record.checks}
         return ()
 
-    def run_doctor(self, *, is_polled, after_s=0, state=STATE):
+    def run_doctor(self, *, is_polled, after_s=0, state=STATE, updates=None):
         """Return the answer for `app`."""
         self.requests.clear()
         nodes = tuple(replace(node, supports_drills=True) for node in state.reply().nodes)
         facts = facts_of(
             state,
-            {"nodes": nodes, "failover_verdict": self.verdict},
+            {"nodes": nodes, "failover_verdict": self.verdict, "updates": updates},
             now=LocalTime(NOW + after_s),
             drills=DrillRecord(checks=tuple(self.checks.values())),
         )
@@ -178,3 +181,35 @@ def test_a_service_that_is_compared_alone_may_use_the_link_of_another(nodes, mon
     nodes.verdict = replace(nodes.verdict, services=services)
     assert nodes.run_doctor(is_polled=True, state=state) == "ready"
     assert nodes.requests == {(SERVICES, True)}
+
+
+def _with_other(agent="ocf:heartbeat:Dummy", meta="", **options):
+    pairs = f'<meta_attributes id="m"><nvpair id="p" name="{meta}" value="{meta == "maintenance"}"/></meta_attributes>'
+    other = '<primitive id="other" class="{}" provider="{}" type="{}">'.format(*agent.split(":"))
+    return pair(up("power", *SERVICES), resources=f"{APP}{other}{pairs * bool(meta)}</primitive>{POWER}", **options)
+
+
+@pytest.mark.parametrize(
+    "state",
+    [
+        _with_other(maintenance_mode="true"),
+        _with_other(attributes={2: {"maintenance": "true"}}),
+        _with_other("ocf:heartbeat:Filesystem", "maintenance"),
+        _with_other("ocf:heartbeat:LVM-activate", "is-managed"),
+    ],
+)
+def test_only_a_person_starts_a_check_while_disks_may_be_moved_by_hand(nodes, state):
+    assert nodes.run_doctor(is_polled=True, state=state) != "ready"
+    assert not nodes.requests and "maintenance" in nodes.comparison.obstacle
+    nodes.run_doctor(is_polled=False, state=state)
+    assert nodes.requests
+
+
+def test_an_unmanaged_service_without_data_does_not_keep_the_others_from_being_checked(nodes):
+    assert nodes.run_doctor(is_polled=True, state=_with_other(meta="is-managed")) == "ready"
+
+
+@pytest.mark.parametrize(("step", "is_checked"), [(UpdateStep.INSTALLING, False), (UpdateStep.HELD, True)])
+def test_no_poll_checks_while_a_node_is_being_updated(nodes, step, is_checked):
+    nodes.run_doctor(is_polled=True, updates=Updates(run=Mock(step=step)))
+    assert bool(nodes.requests) == is_checked
