@@ -94,9 +94,9 @@ class _Outcome(msgspec.Struct, frozen=True):
 
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="Exit codes of --check, which concern only the comparison of the nodes: 0 nothing was found;"
+    epilog="Exit codes of --check: 0 nothing was found;"
     " 1 the nodes differ or have the same weakness;"
-    " 2 a service is down or a node could not start it; 3 not everything could be checked. "
+    " 2 a service is down or could not fail over; 3 not everything could be checked. "
     "Of a drill: 0 the service failed over and is back; 1 nothing was done; 2 it was stopped or has failed.",
 )
 @click.argument("names", nargs=-1, metavar="[SERVICE]...")
@@ -219,7 +219,7 @@ def _run_check(cluster: ClusterSnapshot, names: tuple[str, ...], is_json: bool) 
             click.echo(escape_one_line(line))
     if nodes_without_result:
         click.echo(f"`quorate doctor --brief` on {', '.join(nodes_without_result)} will not know this result", err=True)
-    return text.exit_code(check_result)
+    return check_verdict.exit_code(check_result, failover)
 
 
 def _run_drill(

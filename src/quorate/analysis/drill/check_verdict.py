@@ -1,6 +1,7 @@
 """Gives `quorate drill --check` the doctor's verdict on a failover, of which its comparison is only one part.
 
-The exit code is about the comparison alone. The conclusion says READY only if the verdict does.
+The conclusion says READY only if the verdict does. A doubt that is not about the comparison, such as a fence device that
+was never tested, leaves the exit code alone, because scripts run the check before the drill that removes it.
 """
 
 from __future__ import annotations
@@ -41,6 +42,11 @@ def judge_checked_services(
     return replace(failover, services=tuple(entry for entry in failover.services if entry.service in names))
 
 
+def exit_code(result: ReadinessCheckResult, failover: FailoverVerdict) -> int:
+    is_blocked = any(entry.answer is FailoverAnswer.NOT_READY for entry in failover.services)
+    return text.EXIT_NOT_READY if is_blocked else text.exit_code(result)
+
+
 def format_check(result: ReadinessCheckResult, failover: FailoverVerdict) -> list[str]:
     *lines, _ = text.format_check(result)
     for paragraph in arrange_verdict(failover):
@@ -53,19 +59,23 @@ def format_check(result: ReadinessCheckResult, failover: FailoverVerdict) -> lis
 
 def format_json(result: ReadinessCheckResult, failover: FailoverVerdict) -> str:
     fields = decode_json(text.format_json(result).encode(), dict[str, object])
-    fields |= {"verdict": _format_summary(result, failover), "failover": failover_as_dict(failover)}
+    fields |= {
+        "exit_code": exit_code(result, failover),
+        "verdict": _format_summary(result, failover),
+        "failover": failover_as_dict(failover),
+    }
     return json.dumps(fields, indent=2, ensure_ascii=False)
 
 
 def _format_summary(result: ReadinessCheckResult, failover: FailoverVerdict) -> str:
     """Return the comparison's conclusion, unless that of the verdict is worse."""
-    worst, exit_code = next(iter(failover.services), None), text.exit_code(result)
-    if worst is None or worst.answer is FailoverAnswer.READY or exit_code == text.EXIT_NOT_READY:
+    worst, own_code = next(iter(failover.services), None), text.exit_code(result)
+    if worst is None or worst.answer is FailoverAnswer.READY or own_code == text.EXIT_NOT_READY:
         return text.format_summary(result)
     names = ", ".join(entry.service for entry in failover.services if entry.answer is worst.answer)
     if worst.answer is FailoverAnswer.NOT_READY:
         return f"NOT READY: the cluster would not fail {names} over; `quorate doctor` says what to do"
-    if exit_code == text.EXIT_READY:
+    if own_code == text.EXIT_READY:
         return (
             f"UNKNOWN: nothing was found that would keep {' and '.join(result.nodes)} from starting {names}, but the "
             "failover is in doubt; `quorate doctor` says what to do"
