@@ -336,3 +336,11 @@ def test_a_primary_that_outlasts_the_store_is_not_said_to_fail_over(
     err = capsys.readouterr().err
     assert has_message(err, "store.primary-is-kept", node="node2")
     assert not has_message(err, "store.primary-is-demoted") and not has_message(err, "prediction.primary-lost")
+
+
+@pytest.mark.parametrize("words", ["ban web node2", "ban web", "move web"])
+def test_a_ban_says_that_it_takes_the_failover_away(manager: Manager, words: str) -> None:
+    assert "no longer fail over" not in run(manager, "crm", "resource", "move", "web", "node2")[2]
+    run(manager, "crm", "resource", "clear", "web")
+    code, _, err = run(manager, "crm", "-F", "resource", *words.split())
+    assert code == 0 and "warning: web could no longer fail over" in err

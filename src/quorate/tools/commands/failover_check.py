@@ -6,12 +6,14 @@ well without the change does not count. Maintenance is left out of account, beca
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import copy
+from collections.abc import Container, Iterator
 
+from lxml import etree
 from msgspec.structs import replace
 
-from quorate.core.scheduler.constraints import Constraints
-from quorate.core.scheduler.pipeline import Schedule
+from quorate.core.scheduler import Cluster, unpack
+from quorate.core.scheduler.constraints import Constraints, read_constraints
 from quorate.diagnosis.doctor.order_loops import find_hidden_loops
 from quorate.diagnosis.prediction import (
     CibChanges,
@@ -30,8 +32,11 @@ from ..apply.operator_state import cib_without_maintenance
 from .switchover_check import list_exclusions
 
 LOOP_CODES = ("verdict.new-loop", "verdict.new-stop-loop")  # Nobody means to commit these.
-# The losses that are played, times the nodes, times the resources. Beyond it, a commit would take seconds longer.
-EFFORT_MAX = 4000
+# The losses that are played, times the nodes, times the resources. At this effort, a commit takes half a second longer.
+EFFORT_MAX = 2000
+_WITHOUT_EFFECT = etree.XPath(
+    "alerts | acls | resources//primitive[not(@class='stonith' or @template)]/instance_attributes"
+)
 
 
 def find_lost_failovers(current: LiveState, target: Cib) -> list[Sentence]:
@@ -43,11 +48,17 @@ def find_lost_failovers(current: LiveState, target: Cib) -> list[Sentence]:
 
 
 def _compare(current: LiveState, target: Cib) -> Iterator[Sentence]:
-    after = _Future(current, target)
+    old_ids = {element.get("id") for element in current.cib.configuration.iterfind("resources//*[@id]")}
+    if _serialize_essentials(current.cib, old_ids) == _serialize_essentials(target, old_ids):
+        return
+    is_played = _estimate_effort(unpack(target.root, current.now)) <= EFFORT_MAX
+    if not is_played:
+        yield say("verdict.not-predicted", resource="cib", why=say("verdict.too-large"))
+    after = _Future(current, target, plays_losses=is_played)
     idle_loops = _list_idle_loops(after.constraints)
     if not (after.loops or after.lost_services or idle_loops):
         return
-    before = _Future(current, current.cib)
+    before = _Future(current, current.cib, plays_losses=is_played)
     for hidden in after.loops:
         if not any({*hidden.loop.constraints} <= {*known.loop.constraints} for known in before.loops):
             code = "verdict.new-loop" if hidden.blocks_failover else "verdict.new-stop-loop"
@@ -61,6 +72,24 @@ def _compare(current: LiveState, target: Cib) -> Iterator[Sentence]:
             yield say("verdict.lost-failover", resource=name, node=node, why=after.describe_obstacle(node))
 
 
+def _serialize_essentials(cib: Cib, old_ids: Container[str | None]) -> bytes:
+    """Return the configuration without what cannot take a failover from a service of `old_ids`."""
+    configuration = copy.deepcopy(cib.configuration)
+    new_services = [
+        top
+        for top in configuration.iterfind("resources/*")
+        if not any(part.get("id") in old_ids or part.tag == "utilization" for part in top.iter("*"))
+    ]
+    for element in (*_WITHOUT_EFFECT(configuration), *new_services):
+        element.getparent().remove(element)
+    return b"".join(etree.tostring(configuration).split())
+
+
+def _estimate_effort(cluster: Cluster) -> int:
+    node_count, resource_count = len(cluster.nodes), len(cluster.all_resources)
+    return min(node_count, resource_count) * node_count * resource_count
+
+
 def _list_idle_loops(constraints: Constraints) -> dict[str, LocalizedText]:
     """Return the scheduler's warnings of loops by constraint. They also cover services that are stopped."""
     return {one.object_id or "": one.localized_message for one in constraints.messages if one.code == "order-loop"}
@@ -69,22 +98,25 @@ def _list_idle_loops(constraints: Constraints) -> dict[str, LocalizedText]:
 class _Future:
     """A cluster that has settled with a configuration, and what the loss of each node would do to it."""
 
-    def __init__(self, current: LiveState, cib: Cib) -> None:
+    def __init__(self, current: LiveState, cib: Cib, *, plays_losses: bool) -> None:
         managed_root = cib_without_maintenance(cib)
-        event = CibChanges(cib=cib if managed_root is None else Cib(managed_root))
-        settled: Schedule = predict_with_transitions(current, event, separates_pending=False)[1][-1]
-        cluster, self.constraints = settled.cluster, settled.constraints
+        cib = cib if managed_root is None else Cib(managed_root)
+        if plays_losses:
+            settled = predict_with_transitions(current, CibChanges(cib=cib), separates_pending=False)[1][-1]
+            cluster, self.constraints = settled.cluster, settled.constraints
+        else:  # The search for loops needs no settled cluster.
+            cluster = unpack(cib.root, current.now)
+            self.constraints = read_constraints(cluster)
         self._state = replace(current, cib=Cib(cluster.cib))
         self.loops = find_hidden_loops(cluster, self.constraints)
         nodes = [
             node.name
             for node in cluster.ordered_nodes
-            if node.online and not all(rsc.is_fencing_device for rsc in node.running_resources)
+            if plays_losses and node.online and not all(rsc.is_fencing_device for rsc in node.running_resources)
         ]
-        count_max = EFFORT_MAX // max(1, len(cluster.nodes) * len(cluster.all_resources))
         self._losses: dict[str, Prediction] = {
             node: predict_with_transitions(self._state, self._loss_of(node), separates_pending=False)[0]
-            for node in nodes[:count_max]
+            for node in nodes
         }
         impacts = [(node, one) for node, loss in self._losses.items() for one in loss.services if one.origin_nodes]
         self.served_names = {impact.resource for _, impact in impacts}

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 
 from lxml import etree
 
 from quorate.core.scheduler import Cluster
-from quorate.model.cib import Operation, apply
+from quorate.model.cib import Cib, Operation, apply
 from quorate.model.cib.status import is_failed_result
 from quorate.model.entries import matches_resource
 from quorate.model.options import RESOURCE_OPTIONS_BY_NAME, check_resource_option
 from quorate.model.options.lookup import misspelling_hint, truncation_warning
 from quorate.model.options.meta_values import invalid_number_warning
-from quorate.model.sentences import LocalizedText
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_integer
 from quorate.model.words import in_words
 from quorate.tools.monitor.formatting import format_iso_time
@@ -200,13 +201,36 @@ def _add_constraints(context: OperationContext, *, is_move: bool) -> int:
             return constraints.move_resource(backend, cluster, rsc, node, promoted=promoted, until=until, force=force)
         return constraints.ban_resource(backend, cluster, rsc, node, promoted=promoted, until=until)
 
+    earlier_cib = None
     if context.backend.live:
         from ..commands.switchover_check import confirm_constraints  # It loads the doctor.
 
         if not confirm_constraints(context.call, context.backend, write_constraints, is_forced=force):
             raise CommandFailed(Exit.UNSAFE, "nothing was changed")
-    _warn_about_ban(context, write_constraints(context.backend))
+        earlier_cib = Cib(cluster.cib).copy()
+    ban = write_constraints(context.backend)
+    _warn_about_ban(context, ban)
+    if earlier_cib is not None and ban is not None:
+        _warn_about_lost_failovers(context, earlier_cib, write_constraints)
     return 0
+
+
+def _warn_about_lost_failovers(context: OperationContext, current: Cib, write_ban: Callable[[Backend], object]) -> None:
+    """This follows the ban, so that it delays no move. An agent has no time for it, and the console has its preview."""
+    call = context.call
+    if "OCF_RESOURCE_INSTANCE" in call.environ or call.manager_transport is not None:
+        return
+    from ..backends.trial import TrialBackend
+    from ..commands.change_check import check_failover
+
+    trial = TrialBackend(call, current)
+    try:
+        write_ban(trial)
+        messages = [objection.message for objection in check_failover(call, context.backend, current, trial.cib())]
+    except CommandFailed as failure:  # The ban is made, so the command has not failed.
+        messages = [say("verdict.not-predicted", resource=context.resource_id, why=failure.message)]
+    for message in messages:
+        call.print_error(f"warning: {in_words(message)}")
 
 
 def clear_expired_moves_and_bans(call: Invocation, output: CommandOutput, node: str | None, *, is_quiet: bool) -> int:

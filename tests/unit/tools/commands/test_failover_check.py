@@ -9,9 +9,10 @@ from quorate.diagnosis.doctor import summarize_health, summarize_verdict
 from quorate.diagnosis.prediction import LiveState, NodesStandBy
 from quorate.model.cib import Cib
 from quorate.model.words import in_words
+from quorate.tools.commands import failover_check
 from quorate.tools.commands.change_check import find_failover_objections
 from tests.unit.diagnosis.doctor.failover_helpers import answer, facts_of, pair
-from tests.unit.diagnosis.doctor.states import APP, DB, NOW, PING, POWER, WEB, promoted, up
+from tests.unit.diagnosis.doctor.states import APP, DB, NOW, PING, POWER, WEB, promoted, resource, up
 
 
 def order(name, first, then, more=""):
@@ -37,6 +38,7 @@ SET = (
     '<rsc_order id="b"><resource_set id="s"><resource_ref id="app"/><resource_ref id="web"/></resource_set></rsc_order>'
 )
 PROMOTION = order("a", "db-clone", "app", 'first-action="promote" then-action="start"')
+PARAMETER = '<instance_attributes id="i"><nvpair id="p" name="fake" value="1"/></instance_attributes>'
 STOPS = 'first-action="stop" then-action="stop" symmetrical="false"'
 LOOPS = {  # What is stored, what is added, and what the message must name.
     "two orders": (order("a", "web", "app"), order("b", "app", "web"), "app after web (a), web after app (b)"),
@@ -107,3 +109,28 @@ def test_a_stored_cycle_is_named_everywhere():
 def test_a_pair_without_fencing_is_told_so():
     unfenced = pair(up("app"), resources=APP, stonith_enabled="false", two_nodes_without_defence="refused")
     assert "fencing-disabled" in answer(facts_of(unfenced)) and "no-other-node" not in answer(facts_of(unfenced))
+
+
+@pytest.mark.parametrize(
+    "resources",
+    [APP.replace("</primitive>", PARAMETER + "</primitive>"), APP + resource("new")],
+    ids=["a parameter", "a new service"],
+)
+def test_a_change_that_cannot_affect_a_failover_is_not_played(resources, monkeypatch):
+    assert resources != APP
+    monkeypatch.setattr(failover_check, "predict_with_transitions", None)
+    assert objections(state(""), state("", resources + WEB + DB + PING + POWER)) == []
+
+
+def test_the_parameters_of_a_fence_device_can_affect_it():
+    host_list = PARAMETER.replace('"fake" value="1"', '"pcmk_host_list" value="n2"')
+    resources = APP + WEB + DB + PING + POWER.replace("</primitive>", host_list + "</primitive>")
+    assert any("nothing can prove" in text for _, text in objections(state(""), state("", resources)))
+
+
+def test_a_cluster_that_is_too_large_to_play_is_told_so_and_still_refuses_a_cycle(monkeypatch):
+    monkeypatch.setattr(failover_check, "EFFORT_MAX", 10)
+    stored, added, phrase = LOOPS["two orders"]
+    ((is_refusal, text),) = objections(state(""), state(stored))
+    assert not is_refusal and "not known whether a failover would still work" in text
+    assert any(is_refusal and phrase in text for is_refusal, text in objections(state(stored), state(stored + added)))

@@ -20,6 +20,7 @@ SENTENCES: Mapping[str, str] = {
     "new-idle-loop": "{resource}：{warning}",
     "lost-failover": "{resource} 将无法再故障切换：如果 {node} 失联，它将保持停止，因为{why}",
     "not-predicted": "{resource}：尚不清楚故障切换是否仍能成功：{why}",
+    "too-large": "集群规模较大，提交时检查耗时过长。请运行 `quorate doctor`",
     "stuck": "{names:several} 既无法移动也无法停止，因为{loop}",
     "found-failing": "{age}的检查发现 {node} 无法启动 {names:several}。修复后请运行 `quorate doctor`",
     "line": "{answer}{twice}；检查于 {age}",

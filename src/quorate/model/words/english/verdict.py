@@ -40,6 +40,7 @@ SENTENCES: Mapping[str, str] = {
     "new-idle-loop": "{resource}: {warning}",
     "lost-failover": "{resource} could no longer fail over: if {node} is lost, it stays down, because {why}",
     "not-predicted": "{resource}: it is not known whether a failover would still work: {why}",
+    "too-large": "a commit would take too long to find out in a cluster of this size. `quorate doctor` does",
     # The preview of a move.
     "stuck": "{names:several} can neither move nor stop, because {loop}",
     "found-failing": "the check {age} found that {node} could not start {names:several}. After a repair, run "
