@@ -78,7 +78,7 @@ def test_a_lost_node_gives_an_incident_with_fencing_and_recovery(cluster: Cluste
     victim = cluster.settle()
     other = next(node for node in NODES if node != victim)
     api = Api(cluster, other)
-    before = await_status(api, lambda status: status["verdict"]["level"] == "ok")
+    before = await_status(api, lambda status: status["verdict"]["code"] in ("cluster.well", "verdict.failover-unknown"))
     group = next(
         entry["id"]
         for entry in before["resources"]

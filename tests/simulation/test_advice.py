@@ -121,7 +121,7 @@ def leave_the_node(site: Site) -> None:
 
 
 def lose_the_node(site: Site) -> None:
-    assert site.read_points()[0].code == "well"  # The cluster's own retry would come later.
+    assert site.read_points()[0].code == "failover-unknown"  # The cluster's own retry would come later.
     site.power_off("n2")
     site.wait(30)
 

@@ -51,7 +51,7 @@ def boot_alone(day: SimulatedDay) -> None:
 @pytest.mark.parametrize("fencing", ["true", "false"])
 def test_the_status_follows_a_failover(fencing: str) -> None:
     day = formed(fencing)
-    assert status(day) == (["well"], ())
+    assert status(day) == (["failover-unknown"], ())
     day.cluster.nodes["n2"].power_off()
     day.world.run_until(day.world.now + 15 * SECOND)
     assert day.cluster.owners("front") == ["n1"]

@@ -14,8 +14,10 @@ from quorate.model.sentences import say
 from tests.console import samples
 from tests.console.outages import ADDRESS, ERROR, HEALTHY, OUTAGES, UNMANAGED, ReplyCluster
 from tests.console.standin import StandIn
+from tests.unit.diagnosis.doctor.ready_verdicts import with_ready_verdict
 
 from .pages_helpers import page
+from .readings_helpers import AT
 
 
 def test_the_navigation_bar_marks_the_page_and_is_hidden_from_an_alert_link() -> None:
@@ -48,7 +50,7 @@ def test_a_service_shows_its_address(reply) -> None:
     ],
 )
 def test_the_cluster_of_the_tutorial_is_green_and_a_riskier_one_is_not(findings, fields, level: str) -> None:
-    cluster, text = ReplyCluster(HEALTHY), {"english": "One cable"}
+    cluster, text = ReplyCluster(with_ready_verdict(HEALTHY, AT + 60)), {"english": "One cable"}
     reported = tuple(
         ReportedFinding(code=code, severity=severity, problem=text, location=text, remedy=text)
         for code, severity in ({"one-path": "warning", "shared-power": "advice"} | findings).items()

@@ -48,7 +48,7 @@ def test_a_resolved_incident_leaves_the_verdict() -> None:
         and status.nodes[1].since == AT + 2
     )
     back = read(reply(TAKEN_OVER, node(2), fences=(FENCED,), incidents=record_of(*FAILOVER)))
-    assert back.verdict.level == "ok" and len(back.incidents) == 1
+    assert back.verdict.code == "verdict.failover-unknown" and len(back.incidents) == 1
 
 
 def test_a_service_on_a_lost_node_is_not_reported_as_down() -> None:

@@ -36,11 +36,11 @@ def test_the_status_of_a_cluster_that_works(tmp_path: Path) -> None:
     assert answer.status == 200 and answer.headers["content-type"] == "application/json"
     status = answer.json
     assert status["verdict"] == {
-        "text": "All is well: 2 services are running, 2 nodes are online",
-        "level": "ok",
-        "code": "cluster.well",
+        "text": "2 services are running, but it is not known whether a failover would work",
+        "level": "notice",
+        "code": "verdict.failover-unknown",
         "command": "",
-        "said": {"code": "cluster.well", "fields": {"services": 2, "nodes": 2}},
+        "said": {"code": "verdict.failover-unknown", "fields": {"services": 2, "nodes": 2}},
     }
     assert [(node["name"], node["state"], node["is_here"]) for node in status["nodes"]] == [
         ("n1", "online", True),

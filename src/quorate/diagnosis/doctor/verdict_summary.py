@@ -117,11 +117,11 @@ def with_failover_point(
 ) -> tuple[HealthStatement, ...]:
     """Return the health summary with what only the doctor has found. It says "all is well" only if that agrees."""
     verdict, is_well = reply.failover_verdict, points[0].code == "well"
-    if verdict is None or len(reply.nodes) < 2 or not verdict.services:
+    if len(reply.nodes) < 2:
         return points
     if any(point.code in _BLOCKING_POINTS or point.is_service_down for point in points):
         return points
-    if not is_well and not any(map(_is_endangered, verdict.services)):
+    if not is_well and not any(map(_is_endangered, () if verdict is None else verdict.services)):
         return points
     summary = summarize_verdict(cib, now, reply, points)
     if any(map(_is_endangered, summary.services)) or (is_well and summary.may_run_twice):

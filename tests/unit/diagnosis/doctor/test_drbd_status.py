@@ -35,7 +35,7 @@ def obstacles(cib: Cib) -> list[str]:
 
 def test_a_pair_in_sync_is_well() -> None:
     cib = recorded_cib()
-    assert [point.code for point in summarize_health(cib, NOW, reply_for(cib))] == ["well"]
+    assert [point.code for point in summarize_health(cib, NOW, reply_for(cib))] == ["failover-unknown"]
 
 
 @pytest.mark.parametrize(

@@ -160,3 +160,12 @@ def test_a_fencing_that_is_mapped_to_an_action_without_effect_blocks_the_failove
     assert answer(facts_of(pair(resources=APP + power))) == "not-ready prevented node-without-device"
     power = build.device("power", pcmk_host_list="n1 n2", pcmk_reboot_timeout="soon")
     assert answer(facts_of(pair(resources=APP + power))) == "unknown prevented fencing-options"
+
+
+def test_all_is_not_well_before_the_services_are_checked():
+    facts = CASES["healthy"][0]
+    before_the_first_service = replace(condense_verdict(facts, judge(facts)), services=(), state_digest=0)
+    for stored in (None, before_the_first_service):
+        reply = pair().reply(failover_verdict=stored)
+        (point,) = summarize_health(Cib.parse(reply.cib), NOW, reply)
+        assert (point.code, point.level) == ("failover-unknown", "notice")  # No shipped alert fires for a notice.

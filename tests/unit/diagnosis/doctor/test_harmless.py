@@ -154,7 +154,7 @@ def test_the_reports_do_not_show_among_the_node_attributes() -> None:
 @pytest.mark.parametrize(
     ("more", "expected"),
     [
-        ({"attributes": {1: trouble("192.0.2.77", has_carrier=False)}}, ["well"]),
+        ({"attributes": {1: trouble("192.0.2.77", has_carrier=False)}}, ["failover-unknown"]),
         ({"attributes": {2: NO_CARRIER}, "away": {2: "down"}}, ["next-alone"]),
     ],
 )

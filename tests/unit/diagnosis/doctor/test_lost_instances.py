@@ -28,7 +28,7 @@ def test_a_stopped_unique_instance_is_not_a_running_service() -> None:
 
 def test_a_complete_unique_clone_is_well() -> None:
     state = cluster(up("power", "ip:0"), up("ip:1"), up("ip:2"), resources=SHARED)
-    assert [point.code for point in summarize_health(state.cib, NOW, state.reply())] == ["well"]
+    assert [point.code for point in summarize_health(state.cib, NOW, state.reply())] == ["failover-unknown"]
 
 
 def test_an_instance_on_a_lost_node_may_still_run() -> None:

@@ -15,8 +15,8 @@ from .states import DB, NOW, POWER, cluster, promoted, up
     [
         (2, "offline", "-INFINITY", "next-configured"),
         (2, "cli-ban-db-clone-on-n2", "-INFINITY", "next-banned"),
-        (2, "offline", "-1", "well"),
-        (3, "offline", "-INFINITY", "well"),
+        (2, "offline", "-1", "failover-unknown"),
+        (3, "offline", "-INFINITY", "failover-unknown"),
     ],
 )
 def test_a_ban_on_the_only_standby_is_a_risk(size: int, location_id: str, score: str, expected: str) -> None:

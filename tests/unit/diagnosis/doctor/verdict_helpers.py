@@ -11,6 +11,7 @@ from quorate.model.words import in_words
 from tests.unit.core.manager.arbitration_inputs_helpers import LOCK, PERSON
 
 from .pairs import ADDRESS_UP, ANSWERS, CANNOT_ASK, CONFLICT, FOREIGN, MIXED, NO_CARRIER, STOCK, STOCK_UP, pair
+from .ready_verdicts import with_ready_verdict
 from .states import (
     APP,
     CRASH,
@@ -325,4 +326,9 @@ MATRIX: dict[str, Row] = {
         {},
         "address-conflict",
     ),
+}
+MATRIX |= {
+    name: (state, {**more, "failover_verdict": with_ready_verdict(state.reply(**more), NOW).failover_verdict}, code)
+    for name, (state, more, code) in MATRIX.items()
+    if code == "well"
 }
