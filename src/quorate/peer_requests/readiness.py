@@ -74,6 +74,7 @@ def could_start(
         node=settings.node,
         candidates=(),
         salt=request.salt,
+        with_agents=request.with_agents,
         disks=_mount_points(cluster, settings.node),
         links=_links(cluster, settings.node),
         marks=own_identifiers,
@@ -83,7 +84,7 @@ def could_start(
     # not, a follow-up request lists it in `also`, and only those facts are checked. `marks` has this node's own names
     # and addresses, which are expected to differ between nodes.
     if request.also:
-        return _run_check(msgspec.structs.replace(common_plan, also=request.also))
+        return _run_check(msgspec.structs.replace(common_plan, also=request.also), settings.run_dir)
     resources: dict[str, Resource] = {}
     for top_resource in cluster.resources:
         for rsc in primitives(top_resource):
@@ -115,9 +116,7 @@ def could_start(
             request, common_plan, cluster, describe, lambda plan: _run_check(plan, settings.run_dir)
         )
     candidates = tuple(map(describe, resources.values()))
-    answer = _run_check(
-        msgspec.structs.replace(common_plan, candidates=candidates, with_agents=request.with_agents), settings.run_dir
-    )
+    answer = _run_check(msgspec.structs.replace(common_plan, candidates=candidates), settings.run_dir)
     if request.knows_digests:
         return answer
     reports = {name: _for_old_sender(report) for name, report in answer.services.items()}
@@ -125,11 +124,15 @@ def could_start(
 
 
 def _for_old_sender(report: PrimitiveReport) -> PrimitiveReport:
-    """Keep a node of release 0.5.0 from taking files for equal whose digests it ignores. It knows only the older codes."""
+    """Keep a node of release 0.5.0 from taking files for equal whose digests it ignores. It knows only the older codes.
+
+    Nor does it learn of a loaded unit, which it would miss on itself if the name has a dot or a generator has made it.
+    """
     has_digests = any(fact.kind == "digest" for fact in report.facts)
     messages = (*report.not_inspected, *((say("readiness.old-sender"),) if has_digests else ()))
     texts = (text if isinstance(text, str) or text.code.startswith("drill.") else in_words(text) for text in messages)
-    return msgspec.structs.replace(report, not_inspected=tuple(texts))
+    facts = tuple(fact for fact in report.facts if (fact.kind, fact.value) != ("unit", "present"))
+    return msgspec.structs.replace(report, facts=facts, not_inspected=tuple(texts))
 
 
 def _describe_primitive(

@@ -31,7 +31,15 @@ _OWNER_KINDS: Mapping[str, str] = {
     "group-number": "group",
 }
 _ALWAYS_REPORTED_KINDS = ("digest", "unit-files")  # A node of release 0.5.0 has neither, even as the reference.
-_ASKABLE_KINDS = ("path", "tree", "pattern", "unit", "user", "group", "host", "locale")
+# A node answers a question that it does not know with an empty fact of that kind. So a question that is newer than
+# release 0.5.0 has a kind of its own, or else that answer would say that the thing is absent.
+TREE_QUESTION, PATTERN_QUESTION, UNIT_QUESTION = "about-tree", "about-pattern", "about-unit"
+_QUESTION_BY_KIND: Mapping[str, str] = {
+    **{kind: kind for kind in ("path", "user", "group", "host", "locale")},
+    "tree": TREE_QUESTION,
+    "pattern": PATTERN_QUESTION,
+    "unit": UNIT_QUESTION,
+}
 _DETAIL_KINDS = {"digest": "lines", "tree": "tree-files"}  # They show whether a difference matters, and where it is.
 _TOPICS: Mapping[str, str] = {
     "unit": "units",
@@ -56,7 +64,11 @@ def list_missing_facts(comparison: ComparedService) -> Iterator[tuple[str, Readi
         if is_needed and key not in comparison.facts and not _is_settled(comparison, fact):
             yield comparison.node, fact
     for key, fact in comparison.facts.items():
-        if fact.kind in _ALWAYS_REPORTED_KINDS and fact.value != DATA and key not in comparison.facts_on_reference:
+        if (
+            fact.kind in _ALWAYS_REPORTED_KINDS
+            and fact.value not in ("", DATA)
+            and key not in comparison.facts_on_reference
+        ):
             if (_OWNER_KINDS[fact.kind], fact.name) in comparison.facts_on_reference and not _is_settled(
                 comparison, fact
             ):
@@ -83,9 +95,9 @@ def _is_settled(comparison: ComparedService, fact: ReadinessFact) -> bool:
 def list_questions(comparison: ComparedService) -> Iterator[tuple[str, tuple[str, str]]]:
     """Yield the (kind, name) items that a follow-up request can supply, each with the node to ask."""
     for node, fact in list_missing_facts(comparison):
-        kind = fact.kind if fact.kind in _ASKABLE_KINDS else _OWNER_KINDS.get(fact.kind, "")
-        if kind in _ASKABLE_KINDS and (kind != "tree" or ("path", fact.name) in comparison.facts):
-            yield node, (kind, fact.name)
+        kind = fact.kind if fact.kind in _QUESTION_BY_KIND else _OWNER_KINDS.get(fact.kind, "")
+        if kind in _QUESTION_BY_KIND and (kind != "tree" or ("path", fact.name) in comparison.facts):
+            yield node, (_QUESTION_BY_KIND[kind], fact.name)
     for (kind, name), fact in comparison.facts_on_reference.items():
         if kind in _DETAIL_KINDS and fact.value != DATA and comparison.node_value(kind, name) not in ("", fact.value):
             for node, facts in (
@@ -93,7 +105,7 @@ def list_questions(comparison: ComparedService) -> Iterator[tuple[str, tuple[str
                 (comparison.reference, comparison.facts_on_reference),
             ):
                 if (_DETAIL_KINDS[kind], name) not in facts:
-                    yield node, ("tree" if kind == "tree" else "path", name)
+                    yield node, (TREE_QUESTION if kind == "tree" else "path", name)
 
 
 def list_compared_items(comparison: ComparedService) -> dict[str, tuple[str, ...]]:

@@ -196,6 +196,8 @@ def _check_trees(comparison: ComparedService) -> Problems:
 
 def _check_links(comparison: ComparedService) -> Problems:
     """Report links that lead elsewhere, unless what they lead to is known to be equal."""
+    if any(comparison.node_facts("digest")) != any(comparison.reference_facts("digest")):
+        return  # A node of release 0.5.0 reports neither digests nor links.
     reported_paths: list[str] = []
     for path in sorted({fact.name for fact in (*comparison.reference_facts("link"), *comparison.node_facts("link"))}):
         target, other = comparison.node_value("link", path) or path, comparison.reference_value("link", path) or path

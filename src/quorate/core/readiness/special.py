@@ -35,6 +35,8 @@ def _check_units(comparison: ComparedService) -> Problems:
         node_fact = comparison.facts.get(("unit", fact.name))
         if node_fact is None or node_fact.value == "present" or fact.value != "present":
             continue
+        if not node_fact.value and ("unit-files", fact.name) not in comparison.facts:
+            continue  # Release 0.5.0 does not ask systemd, and so misses some units.
         code = {"": "drill.no-unit", "masked": "drill.unit-masked"}.get(node_fact.value, "readiness.bad-unit")
         yield "error", say(code, name=fact.name, value=node_fact.value, reference=reference)
     for fact in comparison.node_facts("unit-files"):

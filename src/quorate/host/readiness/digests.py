@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import errno
 import hmac
-import os
 import re
-import stat
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from quorate.core.readiness.node_names import shared_networks
 from quorate.model.comparison import BLANK
 from quorate.model.secrets import names_a_secret
+
+from .regular_files import open_regular_file
 
 READ_BYTES_MAX = 1024**3  # per check
 _DIGEST_BYTES = 8
@@ -92,15 +92,12 @@ class FileDigester:
 
     def digest_of_bytes(self, path: str) -> str:
         """Return the digest of a regular file as it is. Raises OSError, also beyond the bound for one check."""
-        with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
-            status = os.fstat(file.fileno())
-            if not stat.S_ISREG(status.st_mode):
-                raise OSError(errno.EINVAL, "it is no regular file")
-            if status.st_size > self._remaining_bytes:
+        with open_regular_file(path) as (file, size):
+            if size > self._remaining_bytes:
                 raise OSError(errno.EFBIG, f"one check reads at most {READ_BYTES_MAX >> 20} MiB")
-            self._remaining_bytes -= status.st_size
+            self._remaining_bytes -= size
             code = hmac.new(self._key, b"", "sha256")
-            for _ in range(0, status.st_size, _CHUNK_BYTES):
+            for _ in range(0, size, _CHUNK_BYTES):
                 code.update(file.read(_CHUNK_BYTES))
         return code.digest()[:_DIGEST_BYTES].hex()
 

@@ -21,11 +21,14 @@ from .paths import (
     ServicePathFinder,
     file_type,
     group_name,
+    has_configuration_name,
     is_below,
     list_matches,
+    load_text,
     read_text_file,
     user_name,
 )
+from .regular_files import open_regular_file
 from .trees import is_database, unread_fact
 
 _ABSENT_ERRORS = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG)
@@ -55,10 +58,9 @@ def path_facts(
 ) -> Iterator[ReadinessFact]:
     """Yield the facts about one path. A "leads-to-disk" fact names the cluster's file system to which a link leads."""
     real_path = os.path.realpath(path)
-    for mount_point in sorted(cluster_mount_points):
-        if is_below(real_path, (os.path.realpath(mount_point),)):
-            yield ReadinessFact("leads-to-disk", path, mount_point, named_by)
-            break
+    disks = [disk for disk in sorted(cluster_mount_points) if is_below(real_path, (os.path.realpath(disk),))]
+    if disks:
+        yield ReadinessFact("leads-to-disk", path, disks[0], named_by)
     if real_path not in (path, f"/usr{path}"):
         yield ReadinessFact("link", path, real_path, named_by)
     try:
@@ -71,16 +73,20 @@ def path_facts(
     yield ReadinessFact("owner", path, f"{user_name(status.st_uid)}:{group_name(status.st_gid)}", named_by)
     if stat.S_ISREG(status.st_mode):
         try:
-            yield from _content_facts(path, status, named_by, digester, digest_per_line)
+            text = load_text(path)
+            if disks and text is None:  # An unmount would fail for as long as it takes to read a large file.
+                yield ReadinessFact("digest", path, DATA, named_by)
+            else:
+                yield from _content_facts(path, status, text, named_by, digester, digest_per_line)
         except OSError as error:
             yield unread_fact(path, error)
 
 
 def _content_facts(
-    path: str, status: os.stat_result, named_by: str, digester: FileDigester, digest_per_line: bool
+    path: str, status: os.stat_result, text: str | None, named_by: str, digester: FileDigester, digest_per_line: bool
 ) -> Iterator[ReadinessFact]:
     """Raises OSError."""
-    text, is_own = read_text_file(path), any(fnmatchcase(path, pattern) for pattern in _OWN_FILES)
+    is_own = any(fnmatchcase(name, pattern) for name in (path, os.path.realpath(path)) for pattern in _OWN_FILES)
     if text is not None and "-----BEGIN " in text:
         from . import pem  # It loads a large library.
 
@@ -110,7 +116,7 @@ def _is_data(path: str, status: os.stat_result, text: str | None) -> bool:
         return True
     if is_below(path, _INSTALLED_DIRECTORIES) or is_program(path) or path.endswith(_KEY_STORE_SUFFIXES):
         return False
-    return text is None or _is_daemon_state(path, status)
+    return text is None or (_is_daemon_state(path, status) and not has_configuration_name(path))
 
 
 def _is_daemon_state(path: str, status: os.stat_result) -> bool:
@@ -122,8 +128,8 @@ def _stale_map_facts(path: str) -> Iterator[ReadinessFact]:
     source, suffix = os.path.splitext(path)
     if suffix not in MAP_SUFFIXES or not is_below(path, ("/etc",)) or (text := read_text_file(source)) is None:
         return
-    with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
-        words = set(re.findall(r"[\w@.+-]+", file.read(64 * 1024**2).decode("ascii", "replace").lower()))
+    with open_regular_file(path) as (file, size):
+        words = set(re.findall(r"[\w@.+-]+", file.read(min(size, 64 * 1024**2)).decode("ascii", "replace").lower()))
     table = "\n".join(words)
     wanted_words = re.findall(r"[\w@.+-]+", " ".join(significant_lines(source, text).values()).lower())
     if any(word.isascii() and word not in words and word not in table for word in wanted_words):
@@ -215,7 +221,8 @@ def service_path_facts(
             if origin.is_optional:
                 yield ReadinessFact("optional", path, "yes")
     for pattern in path_finder.patterns:
-        if is_below(pattern, ("/etc", "/usr/local")) and not is_below(pattern, cluster_mount_points):
+        is_configuration = is_below(pattern, ("/etc", "/usr/local")) or has_configuration_name(pattern)
+        if is_configuration and not is_below(pattern, cluster_mount_points):
             yield pattern_fact(pattern, digester)
 
 

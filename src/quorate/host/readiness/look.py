@@ -29,6 +29,7 @@ from quorate.base.nfs_init_script import NFS_INIT_SCRIPT, would_use_init_script
 from quorate.base.optional_files import read_text_or_empty
 from quorate.base.unit_guards import GuardFiles
 from quorate.core.readiness import PEER_KIND
+from quorate.core.readiness.evidence import PATTERN_QUESTION, TREE_QUESTION, UNIT_QUESTION
 from quorate.core.readiness.runtime_paths import is_temporary_directory
 from quorate.model.agents.packaged_units import mount_unit_directory
 from quorate.model.agents.programs import is_valid_name, unit_name
@@ -52,7 +53,7 @@ from .file_facts import (
 )
 from .paths import ServicePathFinder, configuration_text, disk_group_ids, file_type, is_below, read_text_file
 from .proposals import judge_trials
-from .service_paths import add_unnamed_paths, follow_service, list_pids
+from .service_paths import add_unnamed_paths, follow_service, forget_created_paths, list_pids
 from .trees import tree_facts
 from .units import Unit, query_units
 from .unmounts import UnmountBegun, watch_for_unmounts
@@ -119,8 +120,14 @@ def _requested_facts(
         if kind == "path":
             yield from path_facts(name, "", digester, disks, digest_per_line=True)
             continue
-        if kind == "tree":
+        if kind == TREE_QUESTION:
             yield from tree_facts(name, digester, (*disks, *links), with_files=True)
+            continue
+        if kind == PATTERN_QUESTION:
+            yield pattern_fact(name, digester)
+            continue
+        if kind == UNIT_QUESTION:
+            yield from query_units((unit_name(name),), with_parts=False)[0].list_facts(name)
             continue
         item_facts: list[ReadinessFact] = []
         if kind in ("user", "group"):
@@ -128,10 +135,6 @@ def _requested_facts(
             item_facts += permissions.limit_facts((name,))
         elif kind == "host":
             item_facts += network.host_name_facts((name,))
-        elif kind == "pattern":
-            item_facts.append(pattern_fact(name, digester))
-        elif kind == "unit":
-            item_facts += query_units((unit_name(name),), with_parts=False)[0].list_facts(name)
         elif kind == "locale":
             item_facts += machine.locale_facts((name,))
         yield from item_facts
@@ -225,7 +228,7 @@ def _inspect_service(
         path_finder.add(candidate.program, candidate.agent, is_searched=False)
     user = units[0].command.user if units else sandboxed_tests.service_user(candidate)
     yield from unwritable_facts(path_finder.paths, user or "root")
-    path_finder.forget(created_directories)
+    forget_created_paths(path_finder, created_directories, skipped_paths)
     for number, unit in enumerate(units):
         yield from unit.list_facts(unit.name if number else candidate.agent)
     if candidate.standard == "systemd" and not candidate.is_active and units[0].state != "present":

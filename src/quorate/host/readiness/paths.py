@@ -13,7 +13,7 @@ import pwd
 import re
 import stat
 from collections import deque
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from itertools import islice
 from pathlib import PurePath
@@ -22,6 +22,8 @@ import msgspec
 
 from quorate.base import unit_guards
 from quorate.model.readiness import PATHS_MAX
+
+from .regular_files import read_small_file
 
 DEPTH_MAX = 12
 FILE_BYTES_MAX = 1024 * 1024
@@ -45,6 +47,7 @@ _UNSEARCHED_DIRECTORIES = (
     "/var/cache",
     "/boot",
 )
+CONFIGURATION_SUFFIXES = (".conf", ".cfg", ".cnf", ".ini", ".env", ".yaml", ".yml", ".toml", ".properties")
 _LOG_SUFFIXES = (".log", ".err")
 # The copies that editors, administrators and package managers leave beside a configuration file.
 _UNUSED_NAME = re.compile(
@@ -74,18 +77,22 @@ def is_below(path: str, directories: Iterable[str]) -> bool:
     return any(path == directory or path.startswith(directory.rstrip("/") + "/") for directory in directories)
 
 
+def load_text(path: str) -> str | None:
+    """Return the text of a file, or None if it is binary or too long. Raises OSError."""
+    data = read_small_file(path, FILE_BYTES_MAX)
+    return None if data is None or b"\0" in data[:4096] else data.decode(errors="replace")
+
+
 def read_text_file(path: str) -> str | None:
     """Return the text of a file, or None if it is binary, too long or unreadable."""
     try:
-        if not os.path.isfile(path) or os.path.getsize(path) > FILE_BYTES_MAX:
-            return None
-        with open(path, "rb") as file:
-            data = file.read(FILE_BYTES_MAX + 1)
-    except OSError:
+        return load_text(path)
+    except (OSError, ValueError):  # A name from a file may contain a null character.
         return None
-    if b"\0" in data[:4096] or len(data) > FILE_BYTES_MAX:
-        return None
-    return data.decode(errors="replace")
+
+
+def has_configuration_name(path: str) -> bool:
+    return path.endswith((*CONFIGURATION_SUFFIXES, "/env"))
 
 
 def is_unused_name(name: str) -> bool:
@@ -150,11 +157,9 @@ class ServicePathFinder:
             self.paths[path] = msgspec.structs.replace(self.paths[path], is_optional=True)
         self._process_queue()
 
-    def forget(self, directories: Collection[str]) -> None:
-        """Drop these directories and all that is in them."""
-        for path in [path for path in self.paths if is_below(path, directories)]:
-            del self.paths[path]
-            self.texts.pop(path, None)
+    def forget(self, path: str) -> None:
+        del self.paths[path]
+        self.texts.pop(path, None)
 
     def _process_queue(self) -> None:
         while self._queue:

@@ -8,11 +8,21 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import islice, pairwise
 
 from quorate.base.optional_files import read_text_or_empty
+from quorate.core.readiness.runtime_paths import is_created_at_runtime
 from quorate.model.readiness import Candidate
 
 from . import network, packages, sandboxed_tests, trees
 from .loaded import is_program
-from .paths import ServicePathFinder, configuration_text, file_type, is_below, is_shared_directory, is_unused_name
+from .paths import (
+    ServicePathFinder,
+    configuration_text,
+    file_type,
+    has_configuration_name,
+    is_below,
+    is_shared_directory,
+    is_unused_name,
+    read_text_file,
+)
 from .unit_commands import program_name
 from .units import Unit
 
@@ -41,7 +51,7 @@ _MAPPED_LIBRARY = re.compile(r" (/\S+\.so(?:\.\d+)*)$", re.MULTILINE)
 _SYSTEM_LIBRARY = re.compile(r"(?:/usr)?/lib(?:64)?(?:/\w+-linux-\w+)?/[^/]+")  # The packages' versions cover these.
 _QUOTED_CONFIGURATION = re.compile(r"""["'](/etc/[\w./@+-]+)["']""")
 _SEARCHED_SOURCES_MAX = 200  # per tree
-_PID = re.compile(r"\s*(\d+)\s*")
+_PID = re.compile(r"\s*(\d{1,10})\b")
 
 
 def follow_service(candidate: Candidate, units: Sequence[Unit], pids: Collection[int]) -> ServicePathFinder:
@@ -69,7 +79,7 @@ def follow_service(candidate: Candidate, units: Sequence[Unit], pids: Collection
 
 def list_pids(finder: ServicePathFinder, known_pids: Iterable[int]) -> set[int]:
     """Return the processes of a running service, with those of its PID files."""
-    texts = (read_text_or_empty(path, 100) for path in finder.paths if path.endswith(".pid") and os.path.isfile(path))
+    texts = (read_text_file(path) or "" for path in finder.paths if path.endswith(".pid"))
     return network.with_descendants({*known_pids, *(int(match[1]) for match in map(_PID.match, texts) if match)})
 
 
@@ -112,6 +122,21 @@ def add_unnamed_paths(
         if finder.paths[directory].depth == 0 or directory in code_directories:
             _add_quoted_paths(finder, directory, skipped_paths)
     return _outermost(directories)
+
+
+def forget_created_paths(
+    finder: ServicePathFinder, directories: Collection[str], skipped_paths: Collection[str]
+) -> None:
+    """Drop the directories that a start creates, and all in them but the programs and settings that somebody put there."""
+    for path in [path for path in finder.paths if is_below(path, directories)]:
+        if file_type(path) == "file":
+            is_installed = (is_program(path) or has_configuration_name(path)) and not is_created_at_runtime(
+                path, "file"
+            )
+        else:
+            is_installed = trees.is_tree(path, skipped_paths) and any(_list_sources(path, skipped_paths))
+        if not is_installed:
+            finder.forget(path)
 
 
 def _outermost(directories: Sequence[str]) -> tuple[str, ...]:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import errno
 import glob
 import os
 import pwd
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
-from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -17,6 +17,9 @@ from quorate.host.agents.systemd_bus import SERVICE_INTERFACE
 from quorate.host.agents.unit_queries import SystemdUnit
 from quorate.model.sentences import say
 from quorate.model.words import LocalizedError
+
+from .paths import FILE_BYTES_MAX
+from .regular_files import read_small_file
 
 # By program: the options that make it only test, those of its own that it keeps, and what it reads by default.
 _PROGRAM_TESTS = {
@@ -105,8 +108,11 @@ def expand_arguments(words: Sequence[str], environment: Mapping[str, str]) -> It
 
 def _load_environment(path: str) -> dict[str, str]:
     try:
-        text = Path(path).read_text(errors="replace")
+        data = b"" if os.path.realpath(path) == os.devnull else read_small_file(path, FILE_BYTES_MAX)
+        if data is None:
+            raise OSError(errno.EFBIG, os.strerror(errno.EFBIG))
     except OSError as error:
         raise LocalizedError(say("files.io-error", path=path, error=str(error.strerror))) from None
+    text = data.decode(errors="replace")
     matches = re.finditer(r"""^[ \t]*(\w+)[ \t]*=[ \t]*(["']?)(.*?)\2[ \t]*$""", text.replace("\\\n", ""), re.MULTILINE)
     return {match[1]: match[3] for match in matches}

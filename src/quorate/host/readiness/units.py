@@ -134,9 +134,9 @@ class Unit(msgspec.Struct, frozen=True, kw_only=True):
     def list_facts(self, name: str) -> Iterator[ReadinessFact]:
         """Yield its facts under the name by which the user knows it."""
         yield ReadinessFact("unit", name, self.state)
+        yield ReadinessFact("unit-files", name, "\n".join(self.files) if self.state == "present" else "")
         if self.state != "present":
             return
-        yield ReadinessFact("unit-files", name, "\n".join(self.files))
         yield ReadinessFact("unit-parts", name, "\n".join(self.parts))
         yield from (ReadinessFact("needed-unit", other, "missing", self.name) for other in self.absent_requirements)
         for path, is_trigger, is_negated in self._path_conditions():

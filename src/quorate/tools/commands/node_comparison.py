@@ -146,7 +146,7 @@ def compare_nodes(
     )
     answers = {node: _without_banned_services(answer, services) for node, answer in answers.items()}
     omissions += _unreported_services(answers, services)
-    follow_up = CouldStart(services=(), salt=salt, new_group=new_group, knows_digests=True)
+    follow_up = CouldStart(services=(), salt=salt, with_agents=with_tests, new_group=new_group, knows_digests=True)
     follow_up_answers = _follow_up(environ, answers, follow_up, min(timeout_s, FOLLOW_UP_TIMEOUT_S), omissions)
     omissions += (
         Omission(node, in_words(message), names)
