@@ -173,7 +173,7 @@ def test_a_doubtful_edit_is_staged_with_a_warning(
         ("edit/db", {"p.state": "a\x01"}, {}),
         ("new/group?resource=db", {"id": "shop-a"}, {}),
         ("new/group?resource=db", {"id": "watch"}, {}),
-        ("edit/cib-bootstrap-options", {"p.batch-limit": "many"}, {}),
+        ("edit/db", {}, {"m.target-role": "Promoted"}),
     ],
 )
 def test_an_error_is_in_chinese_and_has_no_xml(
@@ -187,11 +187,12 @@ def test_an_error_is_in_chinese_and_has_no_xml(
 
 def test_a_clone_is_created_shown_and_dissolved(site: Site, page: Page, tmp_path: Path) -> None:
     page.goto(f"{site.url}/configuration/new/clone?resource=copied")
-    submit(page, {"id": "copies", "m.clone-max": "two"}, {"m.promotable": "true"})
-    assert "clone-max='two'" in page.inner_text(".effects")
+    page.locator("summary", has_text="Advanced").click()
+    submit(page, {"id": "copies", "m.resource-stickiness": "lots"}, {"m.promotable": "true"})
+    assert "stickiness='lots'" in page.inner_text(".effects")
     open_form(page, "edit/copies")
-    submit(page, {"m.clone-max": "2"})
-    assert "clone-max='two'" not in page.inner_text(".effects")
+    submit(page, {"m.resource-stickiness": "2"})
+    assert "stickiness='lots'" not in page.inner_text(".effects")
     commit(page)
     page.goto(f"{site.url}/resources/copies")
     check_look(page, tmp_path / "clone.png")
