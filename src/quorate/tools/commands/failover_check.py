@@ -32,7 +32,7 @@ from ..apply.operator_state import cib_without_maintenance
 from .switchover_check import list_exclusions
 
 LOOP_CODES = ("verdict.new-loop", "verdict.new-stop-loop")  # Nobody means to commit these.
-# The losses that are played, times the nodes, times the resources. At this effort, a commit takes half a second longer.
+# See `_estimate_effort`. At this effort, a commit takes about a third of a second longer.
 EFFORT_MAX = 2000
 _WITHOUT_EFFECT = etree.XPath(
     "alerts | acls | resources//primitive[not(@class='stonith' or @template)]/instance_attributes"
@@ -86,8 +86,9 @@ def _serialize_essentials(cib: Cib, old_ids: Container[str | None]) -> bytes:
 
 
 def _estimate_effort(cluster: Cluster) -> int:
+    """Each loss schedules every resource, which costs as much as rating four more nodes for it."""
     node_count, resource_count = len(cluster.nodes), len(cluster.all_resources)
-    return min(node_count, resource_count) * node_count * resource_count
+    return min(node_count, resource_count) * resource_count * (node_count + 4)
 
 
 def _list_idle_loops(constraints: Constraints) -> dict[str, LocalizedText]:
