@@ -126,7 +126,13 @@ def check_configuration(
         findings += (
             ConfigFinding(is_error=True, message=about(obj.id, message), source_id=obj.id) for message in problems
         )
-    return list(dict.fromkeys(findings))
+    return _without_repeats(findings)
+
+
+def _without_repeats(findings: Collection[ConfigFinding]) -> list[ConfigFinding]:
+    """Drop equal findings, and those that an error repeats with a remedy."""
+    remedied = {finding.text.rpartition("; ")[0] for finding in findings if finding.is_error}
+    return [finding for finding in dict.fromkeys(findings) if finding.text not in remedied]
 
 
 def _with_source_id(findings: Iterable[ConfigFinding], source_id: str) -> Iterator[ConfigFinding]:
