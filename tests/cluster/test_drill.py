@@ -62,7 +62,9 @@ def site() -> Site:
 
 def test_identical_nodes_have_no_findings(site: Site) -> None:
     report = site.check()
-    assert report["lacks"] == [] and report["not_checked"] == [] and report["exit_code"] == 0, report
+    assert report["lacks"] == [] and report["not_checked"] == [], report
+    # Without `two_node`, the survivor of this pair would have no quorum.
+    assert report["exit_code"] == 2 and "would not fail web over" in str(report["verdict"]), report
 
 
 def test_a_defect_of_the_standby_is_named_while_the_service_runs(site: Site) -> None:
@@ -85,7 +87,7 @@ def test_the_doctor_reports_a_defect_until_the_services_test_passes_again(site: 
     breaks, fix_command, _ = DEFECTS[0]
     site.lab.run(other, ["sh", "-c", breaks])
     assert is_reported()
-    assert site.check()["exit_code"] == 2 and is_reported("--brief")
+    assert "could not start" in str(site.check()["verdict"]) and is_reported("--brief")
     site.lab.run(other, ["sh", "-c", fix_command])
     assert not is_reported("--brief")
 
