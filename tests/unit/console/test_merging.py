@@ -9,6 +9,7 @@ import pytest
 from quorate.console.configuration_values import Definition, FencingLevel
 from quorate.console.pages.forms.merging import MergedForm, merge_form
 from quorate.console.pages.forms.submission import SHOWN, edit_of, form_values, member_names
+from quorate.model.masking.masks import HIDDEN
 
 
 def merged(base: dict[str, str], sent: dict[str, str], present: dict[str, str], **options: bool) -> MergedForm:
@@ -73,3 +74,33 @@ def test_removing_a_row_that_the_other_side_has_changed_shows_that_change() -> N
 def test_a_field_that_the_other_side_has_cleared_says_so() -> None:
     form = merged({"a.score": "1"}, {"a.score": "2"}, {})
     assert form.changes["a.score"] == "2" and form.notes["a.score"].code == "forms.other-cleared"
+
+
+def operation(row: str, **columns: str) -> dict[str, str]:
+    return {f"op.{row}.{column}": value for column, value in columns.items()}
+
+
+@pytest.mark.parametrize(("name", "typed", "stored"), [("start", "", "0s"), ("monitor", "60", "1min")])
+def test_both_sides_add_one_operation_in_different_spellings(name: str, typed: str, stored: str) -> None:
+    sent = operation("+0", name=name, interval=typed, timeout="40s")
+    form = merged({}, sent, operation("theirs", name=name, interval=stored, timeout="90s"))
+    assert form.changes["op.theirs.timeout"] == "40s" and "op.+0.name" not in form.changes
+    assert form.notes["op.theirs.timeout"].fields == {"value": "90s"}
+
+
+@pytest.mark.parametrize(("column", "value"), [("timeout", "40s"), ("name", "")])
+def test_an_edit_follows_an_operation_that_got_a_new_id_with_its_interval(column: str, value: str) -> None:
+    base = operation("m-10", name="monitor", interval="10s")
+    form = merged(base, base | {f"op.m-10.{column}": value}, operation("m-15", name="monitor", interval="15s"))
+    assert {field: text for field, text in form.changes.items() if "." in field} == {f"op.m-15.{column}": value}
+
+
+def test_an_edit_does_not_pass_to_the_monitor_of_another_role() -> None:
+    base = operation("m-10", name="monitor", interval="10s", role="Promoted")
+    form = merged(base, base | {"op.m-10.timeout": "40s"}, operation("m-15", name="monitor", interval="15s"))
+    assert form.changes["op.+0.role"] == "Promoted" and form.notes["op.+0.name"].code == "forms.other-removed"
+
+
+def test_a_password_inside_a_value_may_have_changed_too() -> None:
+    shown = {"p.url": f"https://anna:{HIDDEN}@db/"}
+    assert merged(shown, {"p.url": "https://anna:old@db2/"}, shown).notes["p.url"].code == "forms.other-secret"

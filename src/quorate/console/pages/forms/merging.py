@@ -9,10 +9,12 @@ gives the other one.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
+from quorate.model.dates.time import parse_interval_ms
+from quorate.model.masking.masks import HIDDEN
 from quorate.model.sentences import Sentence, say
 
 from .submission import (
@@ -29,6 +31,7 @@ from .submission import (
 )
 
 _Row = dict[str, str]
+_Rows = Mapping[str, _Row]
 # The fields that identify a row. Clearing the first one removes the row.
 _KEY_FIELDS: Mapping[str, tuple[str, ...]] = {OPERATION: ("name", "interval", "role"), LEVEL: ("target", "index")}
 
@@ -46,8 +49,9 @@ def merge_form(submitted: FormValues, present: FormValues, *, is_outdated: bool,
     for field, value in changes.items():
         if not field.startswith((MEMBER, *_KEY_FIELDS)):
             _merge_field(merged, field, base.get(field, ""), value, present.get(field, ""))
-        if is_outdated and is_secret_field(field) and field in present:  # A mask does not show whether it has changed.
-            merged.notes[field] = say("forms.other-secret")
+        if is_outdated and field in present:  # A mask does not show whether the secret behind it has changed.
+            if is_secret_field(field) or (HIDDEN in present[field] and field not in merged.notes):
+                merged.notes[field] = say("forms.other-secret")
     _merge_members(merged, member_names(base), member_names(submitted), member_names(present), has_one_member)
     for prefix in _KEY_FIELDS:
         _merge_rows(merged, prefix, _rows(base, prefix), _rows(changes, prefix), _rows(present, prefix))
@@ -101,12 +105,10 @@ def _rows(values: FormValues, prefix: str) -> dict[str, _Row]:
     return rows
 
 
-def _merge_rows(
-    merged: MergedForm, prefix: str, base: Mapping[str, _Row], changes: Mapping[str, _Row], present: Mapping[str, _Row]
-) -> None:
+def _merge_rows(merged: MergedForm, prefix: str, base: _Rows, changes: _Rows, present: _Rows) -> None:
     key_fields = _KEY_FIELDS[prefix]
     added = {name: row for name, row in changes.items() if name not in base}
-    counterparts = _match_rows({**base, **added}, present, key_fields)
+    counterparts = _match_rows(base, added, present, prefix)
     free_names = (name for number in itertools.count() if (name := f"{NEW_ROW}{number}") not in added)
     for name, changed in changes.items():
         old = base.get(name, {})
@@ -129,22 +131,32 @@ def _merge_row(merged: MergedForm, prefix: str, base: _Row, changed: _Row, prese
             merged.notes[prefix + column] = _describe_value(new)
 
 
-def _match_rows(rows: Mapping[str, _Row], present: Mapping[str, _Row], key_fields: Sequence[str]) -> dict[str, str]:
+def _match_rows(base: _Rows, added: _Rows, present: _Rows, prefix: str) -> dict[str, str]:
     """Return the name that each row has in `present`, if it is there.
 
-    A row's id is only the second choice, because the shell numbers the fencing levels anew whenever it sets them.
+    A row's id is only the second choice, because the shell numbers the fencing levels anew whenever it sets them, and
+    names an operation after its interval.
     """
+    key_fields, rows = _KEY_FIELDS[prefix], {**base, **added}
+    matches: dict[str, str] = {}
 
-    def key_of(row: _Row) -> list[str]:
-        return [row.get(column, "") for column in key_fields]
+    def match(names: Iterable[str], columns: Sequence[str], *, by_id: bool = False) -> None:
+        for name in (name for name in names if name not in matches):
+            free = (other for other in present if other not in matches.values() and (other == name or not by_id))
+            equals = (other for other in free if _key(present[other], columns) == _key(rows[name], columns))
+            if (other := next(equals, None)) is not None:
+                matches[name] = other
 
-    matches = {name: name for name, row in rows.items() if name in present and key_of(row) == key_of(present[name])}
-    for name, row in rows.items():
-        equals = (other for other in present if other not in matches.values() and key_of(present[other]) == key_of(row))
-        if name not in matches and (other := next(equals, None)) is not None:
-            matches[name] = other
-    for name, row in rows.items():
-        is_free = name in present and name not in matches and name not in matches.values()
-        if is_free and key_of(row)[0] == key_of(present[name])[0]:
-            matches[name] = name
+    match(base, key_fields, by_id=True)
+    match(rows, key_fields)
+    match(base, key_fields[:1], by_id=True)
+    if prefix == OPERATION:
+        match(base, ("name", "role"))
     return matches
+
+
+def _key(row: _Row, columns: Sequence[str]) -> list[str | int | None]:
+    """Return the values of these columns. An interval has many spellings, and none means 0."""
+    return [
+        parse_interval_ms(row.get(column) or "0") if column == "interval" else row.get(column, "") for column in columns
+    ]
