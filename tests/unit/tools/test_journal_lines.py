@@ -17,6 +17,8 @@ AT = {"__REALTIME_TIMESTAMP": "1500000", "_HOSTNAME": "n1"}
         ("quorate", "4", "n1 manager link-down: n2 is silent", "n1 manager warning link-down: n2 is silent"),
         ("systemd", "3", "Failed with result: exit-code", "n1 systemd error Failed with result: exit-code"),
         ("quorate", "6", [104, 255], "n1 quorate info h\ufffd"),
+        ("nginx", "6", list(b"a\x1b[2J\rb"), "n1 nginx info a\\x1b[2J\\rb"),
+        ("nginx", "6", "a\n1970-01-01T00:00:02Z b", "n1 nginx info a\n  1970-01-01T00:00:02Z b"),
     ],
 )
 def test_an_entry_names_its_severity(program: str, priority: str, message: str | list[int], expected: str) -> None:

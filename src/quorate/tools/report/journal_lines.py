@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 import msgspec
 
 from quorate.model.encoding.untrusted import decode_json
+from quorate.model.text.escaping import escape_lines
 from quorate.model.text.patterns import lazy_pattern
 
 JOURNALCTL_OPTIONS = ("--all", "-o", "json", "--output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER,_HOSTNAME")
@@ -37,4 +38,5 @@ def format_journal_line(line: str) -> str:
     if entry.program == "quorate" and (match := _OWN_MESSAGE.match(text)):
         source, text = match[1], text[match.end() :]
     time_text = at.isoformat(timespec="milliseconds").replace("+00:00", "Z")
-    return f"{time_text} {source} {_SEVERITIES.get(entry.priority, 'info')} {text}"
+    formatted = f"{time_text} {source} {_SEVERITIES.get(entry.priority, 'info')} {text}"
+    return escape_lines(formatted).replace("\n", "\n  ")  # The next line of a message must not look like an entry.
