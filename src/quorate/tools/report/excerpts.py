@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
+from lxml import etree
 
 from quorate.model.cib import Cib
 from quorate.model.masking.agent_output import mask_agent_output
@@ -59,12 +60,21 @@ def latest_changes(directory: Path) -> Iterator[HistoryChange]:
 
 def _is_restored(current: Cib, past: Cib) -> bool:
     """Return whether the two differ only in what a restore keeps, such as the list of nodes."""
+    if any(
+        _serialize_section(current, name) != _serialize_section(past, name) for name in ("resources", "constraints")
+    ):
+        return False  # A trial restore of each entry would take longer than a resource's page waits for the history.
     from ..history.restore import with_past_configuration  # It loads the scheduler, which the log does not need.
 
     try:
         return not format_difference(current, with_past_configuration(current, past))
     except CommandFailed:  # The restore itself tells the user why it is refused.
         return False
+
+
+def _serialize_section(cib: Cib, name: str) -> bytes:
+    section = cib.section(name)
+    return b"" if section is None else etree.tostring(section, with_tail=False)
 
 
 def _changed_ids(lines: list[str]) -> Iterator[str]:
