@@ -498,7 +498,7 @@ def _leftover_notes(context: PlanContext, action: ConsoleAction, diff_lines: Seq
     if isinstance(action, Clear):
         return tuple(
             effect_text("warning", "left", name=name, command=f"crm resource clear {owner}")
-            for name, owner in find_moves_of_relatives(context.visible_cib(), action.resource).items()
+            for name, owner in find_moves_of_relatives(context.visible_cib(), action.resource, context.now).items()
         )
     if not isinstance(action, Move):
         return ()

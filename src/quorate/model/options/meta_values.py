@@ -14,7 +14,7 @@ from .option import Option, OptionError, ValueKind
 def invalid_value_warning(options: Mapping[str, Option], name: str, value: str) -> LocalizedText | None:
     """Return why a meta attribute cannot have this value, or None if it can or is not among `options`."""
     option = options.get(name)
-    if option is None or value.lower() == "default":
+    if option is None or value.lower() in ("default", "#default"):
         return None
     if option.kind is ValueKind.SCORE and parse_score(value) is not None:  # Resources accept more words for a score.
         return None

@@ -358,7 +358,7 @@ def member_ids(root: etree._Element, resource: str) -> list[str]:
     ]
 
 
-def find_moves_of_relatives(cib: Cib, resource: str) -> dict[str, str]:
+def find_moves_of_relatives(cib: Cib, resource: str, now: int) -> dict[str, str]:
     """Return the moves and bans that also hold a resource, but belong to its containers or their other members.
 
     The result has the resource of each constraint, by the constraint's id.
@@ -371,7 +371,7 @@ def find_moves_of_relatives(cib: Cib, resource: str) -> dict[str, str]:
         location.get("id", ""): name
         for name in (part.get("id", "") for part in top.iter(*RESOURCE_TAGS) if part not in own_parts)
         for location in cib.configuration.iterfind("constraints/rsc_location")
-        if _is_move_or_ban(location, name)
+        if _is_move_or_ban(location, name) and not _has_expired(location, now)
     }
 
 

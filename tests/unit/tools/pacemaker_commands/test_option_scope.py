@@ -84,6 +84,13 @@ def test_a_group_is_cleared_with_its_members(shell: Shell) -> None:
     assert location_ids(shell) == ["cli-ban-r1-on-node1"]
 
 
+def test_an_expired_ban_of_another_member_is_not_said_to_apply(shell: Shell) -> None:
+    ban = """<rsc_location id="cli-ban-r3-on-node1" rsc="r3"><rule id="rule" score="-INFINITY">
+        <date_expression id="end" operation="lt" end="2001-01-01"/></rule></rsc_location>"""
+    shell.ok("cibadmin", "--create", "-o", "constraints", "--xml-text", ban)
+    assert "still applies" not in "".join(shell.run("crm", "resource", "clear", "r2")[1:])
+
+
 def test_a_group_is_moved_in_spite_of_a_members_earlier_move(shell: Shell) -> None:
     shell.ok("crm_resource", "-r", "r3", "--ban", "-N", "node2")
     shell.ok("crm_resource", "-r", "r2", "--move", "-N", "node1", "--force")
@@ -94,6 +101,7 @@ def test_a_group_is_moved_in_spite_of_a_members_earlier_move(shell: Shell) -> No
 def test_a_number_that_is_none_is_set_with_a_warning(shell: Shell) -> None:
     _, _, errors = shell.run("crm_resource", "-r", "r1", "--meta", "-p", "resource-stickiness", "-v", "lots")
     assert "must be a whole number" in errors
+    assert shell.run("crm_resource", "-r", "r1", "--meta", "-p", "resource-stickiness", "-v", "#default")[2] == ""
 
 
 def test_crm_mon_includes_the_bans_with_a_prefix(shell: Shell) -> None:

@@ -332,7 +332,7 @@ def _clear(session: Session, args: list[str]) -> int:
         session.info(f"constraints of moves and bans of {args[0]} are removed: {', '.join(removed_ids)}")
     else:
         session.info(f"{args[0]} has no constraint of a move or ban, so nothing was removed")
-    for constraint, owner in find_moves_of_relatives(session.cib(), args[0]).items():
+    for constraint, owner in find_moves_of_relatives(session.cib(), args[0], session.call.now()).items():
         session.info(f"{constraint} still applies to {args[0]}; `crm resource clear {owner}` removes it")
     session.record_direct_change()
     return 0
