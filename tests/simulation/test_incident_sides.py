@@ -13,6 +13,7 @@ from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.incidents import merging
 from quorate.model.incidents import Fact, Incident
 from quorate.model.state.incidents import StoredRecord
+from quorate.model.words import LANGUAGES, table
 from quorate.simulation.faults.surroundings import Partition
 from tests.campaigns.shell import run_crm
 from tests.incident_grid.runner import play
@@ -39,6 +40,37 @@ def test_a_node_that_is_cut_off_says_so_and_offers_no_confirmation() -> None:
         assert "--confirm" not in run_crm(rig.cluster, "n2", "status")[1] + rig.explain("n2")
         assert [wait.command for wait in own.wait_reasons] == ["quorate links"] and not own.pending_decisions
         assert "stonith_admin --confirm n2" in peer.banners[0] and peer.pending_decisions
+
+
+def test_no_refusal_offers_a_confirmation_on_a_node_that_is_cut_off() -> None:
+    rig = SimulatedRig("broken-device")
+    with contextlib.ExitStack() as repairs:
+        rig.inject("cables-pulled", "n2", repairs)
+        rig.wait(5)
+        assert "Next: check the cable" in rig.explain("n2")
+        rig.wait(105)
+        for line in ("configure property batch-limit=3", "resource stop web"):
+            (own_code, own), (_, peer) = (run_crm(rig.cluster, node, line) for node in ("n2", "n1"))
+            assert own_code and "This node is cut off" in own and "--confirm" not in own
+            assert "stonith_admin --confirm n2" in peer
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_refusal_names_the_confirmation_only_in_its_remedy(language: str) -> None:
+    """A node that is cut off replaces the remedy. The scheduler's warnings cannot know that it is."""
+    problems = [template.partition("\n")[0] for template in table(language, "refusals").values()]
+    assert not [text for text in (*problems, *table(language, "warnings").values()) if "--confirm" in text]
+
+
+def test_a_direct_cable_to_a_node_that_was_shut_down_raises_no_alarm() -> None:
+    rig = SimulatedRig("fenced")
+    rig.cluster.nodes["n2"].ask_to_stop()
+    rig.wait(5)
+    with contextlib.ExitStack() as repairs:
+        rig.inject("off-on-direct-cable", "n2", repairs)
+        rig.wait(2)
+        status = rig.query_status("n1")
+        assert not status.dead_ports and not any("CUT OFF" in banner for banner in status.banners)
 
 
 @pytest.mark.parametrize(

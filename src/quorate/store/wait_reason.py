@@ -19,6 +19,8 @@ def store_wait_reason(
     presence = next((node.presence for node in status.nodes if node.name == peer), "")
     if presence == "lost" and is_maintenance:
         return say("store.unfenced-in-maintenance", node=peer)
+    if status.dead_ports and presence in ("down", "lapsed", "left", "holding"):  # Each of these ends in a confirmation.
+        return say("losses.cut-off-banner", ports=status.dead_ports, nodes=(peer,))
     if presence == "down" and not is_off:
         return say("store.second-level", because=say("store.fenced-with-power", node=peer))
     if presence == "lapsed":

@@ -30,7 +30,7 @@ from quorate.model.incident_text.summary import format_duration, format_names, l
 from quorate.model.incidents import Fact, FactKind, Incident, IncidentCause, primitive_name
 from quorate.model.incidents.incident_reasons import list_started_resources
 from quorate.model.messages.protocol import StatusReply, WaitReason
-from quorate.model.sentences import Sentence
+from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words, message_or_fallback, problem_and_remedy
 from quorate.tools.explain import causes
 from quorate.tools.explain.text import format_cause
@@ -63,6 +63,8 @@ def format_advice(incident: Incident, status: StatusReply, now_ns: int, local_ti
     wait = _relevant_wait(incident, status)
     if wait is not None:
         problem, remedy = problem_and_remedy(message_or_fallback(wait.localized_text, wait.text))
+        if status.dead_ports and not remedy:
+            remedy = say("losses.step-ports", node=status.node, ports=status.dead_ports)
         state, step = in_words(problem), in_words(remedy) or "`quorate doctor` says what the cluster needs"
         step = ". ".join([step, *_format_timeouts(incident, cib)])
     else:

@@ -64,6 +64,7 @@ from .clients.status_page import StatusReplyBuilder
 from .clients.ticket_commands import TicketCommands
 from .cluster import ClusterKnowledge, InvariantError, initial_situation
 from .configuration import ManagerConfiguration
+from .cut_off import find_dead_ports, withdraw_confirmation
 from .degraded_nodes import DegradedNodeReporter
 from .departure import NodeDeparture
 from .effective_token import EffectiveTokenTimeout
@@ -300,9 +301,7 @@ class Manager:
             now, has_lost_node=bool(self.arbitration_inputs.arbitration.partition.facts.lost_nodes)
         ):
             self._apply_effective_token()
-        view = self._cluster.situation.view
-        is_alone = view is not None and len(view.nodes) == 1
-        self._cluster.dead_ports = self.fencer.carrier.list_dead_ports(now) if is_alone else ()
+        self._cluster.dead_ports = find_dead_ports(self._cluster, self.fencer.carrier, now)
         discovery_count = self.executor.discovery_count
         self._on_driver_event(event, now)
         if self._is_routine(event, discovery_count):
@@ -316,6 +315,8 @@ class Manager:
             effects = self._with_feeder_terms(effects, now)
         if not effects:
             return effects
+        if dead_ports := self._cluster.dead_ports:
+            effects = [withdraw_confirmation(effect, dead_ports) for effect in effects]
         alerts = parts.call("alerts", (), self._alerts_for_reports, effects, now)
         effects = [*alerts, *effects]
         if self.incidents.is_kept:

@@ -104,8 +104,8 @@ def departed_node_running(rsc: Resource) -> Node | None:
 
 def format_departed_node_advice(node: Node) -> str:
     return (
-        f"{node.name} left the cluster while it ran there; start the cluster software there, or confirm that the "
-        f"machine is off (stonith_admin --confirm {node.name})"
+        f"{node.name} left the cluster while it ran there; start the cluster software there, or if the machine is "
+        "off, see `crm status`"
     )
 
 

@@ -23,6 +23,7 @@ from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.configuration import configured_agents
 from quorate.model.fencing.scope import changes_only_fencing
 from quorate.model.messages import protocol
+from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.effect import describe_change
@@ -346,6 +347,9 @@ def _absent_node_warnings(status: protocol.StatusReply, *, requires_known_state:
     for node in status.nodes:
         if node.presence in _UNREACHABLE_STATES:
             problem = f"{node.name} is unreachable and may still run services"
+            if requires_known_state and status.dead_ports:
+                refusal = say("losses.cut-off-refusal", problem=problem, ports=status.dead_ports)
+                raise ClusterNotReady(Exit.UNSAFE, in_words(refusal))
             if requires_known_state:
                 remedy = (
                     "start or reconnect it, or first repair only its fencing; "

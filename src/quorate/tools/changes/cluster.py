@@ -19,8 +19,10 @@ from quorate.model.encoding.untrusted import decode_msgpack
 from quorate.model.messages import peer_requests, protocol
 from quorate.model.messages import settings as settings_protocol
 from quorate.model.messages.peer_requests import CheckSettingsRequest, CheckSettingsResult, RewriteSettingsFileRequest
+from quorate.model.sentences import say
 from quorate.model.settings import Link, SerialLink, Settings
 from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.words import in_words
 
 from ..client import Connection, new_request_id
 from ..cluster.peer_requests import ask_peers
@@ -179,13 +181,14 @@ def _announce_fencing_wait(status: protocol.StatusReply) -> None:
     """Say why the manager will hold a change: the survivor of a pair cannot write until its peer is fenced."""
     if not status.quorate or "write" in status.rights:
         return
-    for node in status.nodes:
-        if node.presence == "lost":
-            click.echo(
-                f"{node.name} was lost and is not fenced yet, so this may have to wait. If it is definitely powered "
-                f"off, confirm that: stonith_admin --confirm {node.name}",
-                err=True,
-            )
+    for name in (node.name for node in status.nodes if node.presence == "lost"):
+        problem = f"{name} was lost and is not fenced yet, so this may have to wait"
+        click.echo(
+            in_words(say("losses.cut-off-refusal", problem=problem, ports=status.dead_ports))
+            if status.dead_ports
+            else f"{problem}. If it is definitely powered off, confirm that: stonith_admin --confirm {name}",
+            err=True,
+        )
 
 
 def ask_nodes_with_retries(

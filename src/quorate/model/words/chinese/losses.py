@@ -11,9 +11,12 @@ SENTENCES: Mapping[str, str] = {
     ),
     "cut-off-wait": (
         "{problem}。\n{look}本节点已断网，其他节点可能仍在运行：请在本节点检查 {ports:listed} 的网线、交换机端口、地址和防火墙。"
-        "如果那是直连网线，也可能是另一端的节点已关机（docs/troubleshoot/incidents.md）"
+        "如果那是直连网线，也可能是另一端的节点已关机：docs/troubleshoot/incidents.md 说明了此时如何继续"
     ),
-    "cut-off-refusal": "{problem}。本节点已断网：请修复本节点的 {ports:listed}，或改用其他节点",
+    "cut-off-refusal": (
+        "{problem}。本节点已断网：请修复本节点的 {ports:listed}，或改用其他节点。"
+        "如果那是直连网线，且另一端的节点已关机，docs/troubleshoot/incidents.md 说明了如何继续"
+    ),
     "begun": "{text}",
     "two": "{first}。{second}",
     "rebooted": "{node} 未正常关机就重启了{during}，并且在其他节点发现之前就已恢复",

@@ -26,11 +26,11 @@ SENTENCES: Mapping[str, str] = {
     "no-section": "CIB 中没有这样的部分或元素",
     "slow-search": "搜索 {search} 可能耗时过长，集群管理进程不执行它：请读取该部分，然后在其中搜索",
     "no-quorum": "集群的这一侧没有达到法定票数，不能更改配置",
-    "node-not-back": "在 {node} 恢复或确认已关机之前，集群的这一侧不能更改配置。请启动它或恢复连接。"
+    "node-not-back": "在 {node} 恢复或确认已关机之前，集群的这一侧不能更改配置。\n请启动它或恢复连接。"
     "仅当确定它已断电时：stonith_admin --confirm {node}",
     "node-not-off": (
         "在 {node} 恢复或被隔离之前，本分区只能更改隔离设备和隔离级别。请恢复 {node}，或用一次单独的更改修复隔离配置："
-        "`crm status` 会说明问题所在。仅当确定 {node} 已断电时：stonith_admin --confirm {node}"
+        "`crm status` 会说明问题所在。\n仅当确定 {node} 已断电时：stonith_admin --confirm {node}"
     ),
     "shortens-wait": "此更改会缩短留给 {node} 自我隔离的时间；在 {node} 恢复或被隔离之前，请保持该设备的 `{setting}` 不变",
     "no-right": "集群的这一侧不能更改配置（{why}）；{remedy}",
@@ -58,7 +58,7 @@ SENTENCES: Mapping[str, str] = {
     "no-expression": "{name} 不是正则表达式：{error}",
     "is-remote": "{node} 是远程节点；请先删除连接它的资源",
     "is-member": "{node} 是集群成员；请先停止它",
-    "may-be-on": "无法确定 {node} 已断电；请先隔离它，或确认它已断电（`stonith_admin --confirm {node}`）",
+    "may-be-on": "无法确定 {node} 已断电\n；请先隔离它，或确认它已断电（`stonith_admin --confirm {node}`）",
     "no-history": "{resource} 在 {node} 上没有历史记录",
     "just-fenced": "{node} 刚刚已被隔离，不再重复执行",
     "no-node-no-device": "{node} 不是本集群的节点，也没有设备可以隔离它",
@@ -84,7 +84,7 @@ SENTENCES: Mapping[str, str] = {
     "is-alive": "{node} 是集群成员并正常工作；没有需要接管的服务",
     "is-off": "{node} 已确定断电；不需要任何答复",
     "left-serving": (
-        "{node} 离开集群时仍有服务在运行；请隔离它（`stonith_admin --fence {node}`），"
+        "{node} 离开集群时仍有服务在运行\n；请隔离它（`stonith_admin --fence {node}`），"
         "或确认它已断电（`stonith_admin --confirm {node}`）"
     ),
     "booted-look": "{node} 已重新启动；请重新查看后再决定",
@@ -93,18 +93,18 @@ SENTENCES: Mapping[str, str] = {
     "too-many-changes": "待处理的更改过多，请重试",
     "not-joined-wait": "本节点尚未加入集群，请稍后重试",
     "settings-no-quorum": (
-        "集群的这一侧不能单独更改设置。请恢复缺席的节点；"
+        "集群的这一侧不能单独更改设置。\n请恢复缺席的节点；"
         "或逐个确认确已断电的节点（`stonith_admin --confirm NODE`），"
         "若仍不够，再将其移除（`quorate node remove NODE --force`）"
     ),
     "removal-unconfirmed": (
-        "集群的这一侧没有达到法定票数，而且最近无人确认这些节点已断电：{nodes:row}。如果它们不会再恢复，"
+        "集群的这一侧没有达到法定票数，而且最近无人确认这些节点已断电：{nodes:row}。\n如果它们不会再恢复，"
         "请逐个确认（`stonith_admin --confirm {node}`），然后加上 --force 重新执行命令"
     ),
     "removal-needs-force": "集群的这一侧没有达到法定票数；如果离线的节点会一直保持断电，请加上 --force 重新执行命令",
     "overlap-remains": (
         "{node} 离线，可能仍在运行设置了 overlap=harmless 或 requires=nothing 的服务，而此更改会限制或删除该服务；"
-        "未做任何更改。请恢复 {node}，或将它断电后执行 `stonith_admin --confirm {node}`"
+        "未做任何更改。\n请恢复 {node}，或将它断电后执行 `stonith_admin --confirm {node}`"
     ),
     "overlap-missed": "更改已保存，但 {node} 在此期间失联，可能仍在运行该服务的另一份。请先恢复 {node} 或将它断电，才能确保服务只运行一份",
     "settings-none": "各节点尚未就设置达成一致，请稍后重试",
@@ -123,7 +123,7 @@ SENTENCES: Mapping[str, str] = {
     "node-left-serving": "{node} 离开集群时仍有服务在运行；移除它之前，请停止这些服务或隔离该节点",
     "node-joins": "{node} 已启动但尚未加入集群；请稍后重试",
     "node-may-act": (
-        "{node} 离线，但无法确定它已断电，它可能仍按原设置运行；请启动它、隔离它，或确认它已断电（`stonith_admin --confirm {node}`）"
+        "{node} 离线，但无法确定它已断电，它可能仍按原设置运行\n；请启动它、隔离它，或确认它已断电（`stonith_admin --confirm {node}`）"
     ),
     "still-in-ring": "Corosync 仍在 {nodes:row} 上运行；请先在那里停止它：`systemctl stop corosync`",
     "engine-alone": "集群引擎必须单独更改：`quorate engine {engine}`；然后再更改其他设置",
@@ -141,7 +141,7 @@ SENTENCES: Mapping[str, str] = {
     "or-not-readable": "{problem}，或 {user} 无权读取它（ACL）",
     "alive-not-off": (
         "{node} 仍在运行：{sign}。如果把它当作已关闭，它的服务可能同时在两个节点上运行，所以没有执行任何操作。{remedy}。"
-        "只有确定 {node} 没有运行任何服务时，才可以使用：`stonith_admin --confirm {node} --force`"
+        "\n只有确定 {node} 没有运行任何服务时，才可以使用：`stonith_admin --confirm {node} --force`"
     ),
     "alive-no-takeover": (
         "{node} 仍在运行：{sign}。它可能正在正常提供服务，所以没有执行任何操作。{remedy}。"

@@ -14,7 +14,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "held": (
         "{resource} 不会在别处启动：{node} 离开集群时它仍在那里运行；请启动该节点的集群软件，"
-        "或确认该机器已断电（`stonith_admin --confirm {node}`）"
+        "如果该机器已断电，请查看 `crm status`"
     ),
     "node-incomplete": "<node> 必须有 id 和 uname",
     "node-ping": "节点 {node} 的类型是 ping，已不再支持",

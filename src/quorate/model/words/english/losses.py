@@ -16,9 +16,12 @@ SENTENCES: Mapping[str, str] = {
     "cut-off-wait": (
         "{problem}. \n{look}The other nodes may be running, because this node is cut off: check the cable, the switch "
         "port, the address and the firewall of {ports:listed} here. If that is a direct cable, the node at its other end may be off "
-        "instead (docs/troubleshoot/incidents.md)"
+        "instead: docs/troubleshoot/incidents.md says how to go on without it"
     ),
-    "cut-off-refusal": "{problem}. This node is cut off: repair {ports:listed} here, or use another node",
+    "cut-off-refusal": (
+        "{problem}. This node is cut off: repair {ports:listed} here, or use another node. If that is a direct cable to a "
+        "node that is off, docs/troubleshoot/incidents.md says how to go on without it"
+    ),
     # Causes.
     "begun": "{text:begun}",
     "two": "{first}. {second}",

@@ -54,12 +54,12 @@ SENTENCES: Mapping[str, str] = {
     ),
     "no-quorum": "this partition may not change the configuration: no quorum",
     "node-not-back": (
-        "this partition may not change the configuration until {node} is back or known to be off. Start or reconnect "
+        "this partition may not change the configuration until {node} is back or known to be off. \nStart or reconnect "
         "it. Only if it is definitely powered off: stonith_admin --confirm {node}"
     ),
     "node-not-off": (
         "until {node} is back or fenced, this partition may change only fence devices and fencing levels. Bring {node} "
-        "back, or repair the fencing in a change of its own: `crm status` says what is wrong. Only if {node} is "
+        "back, or repair the fencing in a change of its own: `crm status` says what is wrong. \nOnly if {node} is "
         "definitely powered off: stonith_admin --confirm {node}"
     ),
     "shortens-wait": (
@@ -109,7 +109,7 @@ SENTENCES: Mapping[str, str] = {
     "is-remote": "{node} is a remote node; delete the resource that connects it first",
     "is-member": "{node} is a member; stop it first",
     # the node is not known to be off
-    "may-be-on": "{node} is not known to be off; fence it or confirm that it is off (stonith_admin --confirm {node}) first",
+    "may-be-on": "{node} is not known to be off\n; fence it or confirm that it is off (stonith_admin --confirm {node}) first",
     "no-history": "{resource} has no history on {node}",
     "just-fenced": "{node} was fenced a moment ago; it is not fenced again",
     "no-node-no-device": "{node} is not a node of this cluster, and no device can fence it",
@@ -145,7 +145,7 @@ SENTENCES: Mapping[str, str] = {
     "is-alive": "{node} is a member and alive; there is nothing to take over",
     "is-off": "{node} is certainly off already; nothing waits for a word",  # no decision is needed
     "left-serving": (
-        "{node} left the cluster while services ran on it; fence it (stonith_admin --fence {node}) or confirm that it is off "
+        "{node} left the cluster while services ran on it\n; fence it (stonith_admin --fence {node}) or confirm that it is off "
         "(stonith_admin --confirm {node})"
     ),
     # the node has rebooted since the request
@@ -157,18 +157,18 @@ SENTENCES: Mapping[str, str] = {
     "too-many-changes": "too many changes are pending; try again",
     "not-joined-wait": "this node has not joined the cluster yet; try again in a moment",
     "settings-no-quorum": (
-        "this partition may not change the settings by itself. Bring the absent nodes back. Or confirm each "
+        "this partition may not change the settings by itself. \nBring the absent nodes back. Or confirm each "
         "that is definitely powered off (`stonith_admin --confirm NODE`), and if that is not enough, remove it "
         "(`quorate node remove NODE --force`)"
     ),
     "removal-unconfirmed": (
-        "this partition has no quorum, and nobody has just confirmed that these nodes are off: {nodes:row}. If they are gone for "
+        "this partition has no quorum, and nobody has just confirmed that these nodes are off: {nodes:row}. \nIf they are gone for "
         "good, confirm each (`stonith_admin --confirm {node}`), and repeat the command with --force"
     ),
     "removal-needs-force": "this partition has no quorum; if the absent nodes will stay off, repeat the command with --force",
     "overlap-remains": (
         "{node} is offline, and may still run a service with overlap=harmless or requires=nothing that this change "
-        "restricts or deletes; nothing was changed. Bring {node} back, or power it off and run `stonith_admin --confirm {node}`"
+        "restricts or deletes; nothing was changed. \nBring {node} back, or power it off and run `stonith_admin --confirm {node}`"
     ),
     "overlap-missed": (
         "the change is stored, but {node} was lost meanwhile and may still run a second copy of the service. Bring "
@@ -201,7 +201,7 @@ SENTENCES: Mapping[str, str] = {
     "node-left-serving": "services ran on when {node} left the cluster; stop them, or fence it, before it is removed",
     "node-joins": "{node} is up and has not joined yet; try again in a moment",
     "node-may-act": (  # an offline node may still use the old settings
-        "{node} is away and not known to be off, so it may still act by the former settings; start it, fence it, or confirm that "
+        "{node} is away and not known to be off, so it may still act by the former settings\n; start it, fence it, or confirm that "
         "it is off (stonith_admin --confirm {node})"
     ),
     "still-in-ring": "Corosync still runs on {nodes:spaced}; stop it there first: systemctl stop corosync",
@@ -229,7 +229,7 @@ SENTENCES: Mapping[str, str] = {
     "or-not-readable": "{problem}, or {user} may not read it (ACLs)",
     "alive-not-off": (
         "{node} is alive: {sign}. If it were declared off, its services could run on two nodes, so nothing was done. {remedy}. "
-        "Only if it is certain that {node} runs no service: stonith_admin --confirm {node} --force"
+        "\nOnly if it is certain that {node} runs no service: stonith_admin --confirm {node} --force"
     ),
     "alive-no-takeover": (
         "{node} is alive: {sign}. Its services may be healthy, so nothing was done. {remedy}. To fail over from it "

@@ -23,8 +23,8 @@ SENTENCES: Mapping[str, str] = {
         "ends this check too, but then two nodes can write to the same data"
     ),
     "held": (  # a resource stays blocked, because its node has left and cannot be fenced
-        "{resource} is not started elsewhere: {node} left the cluster while it ran there; start the cluster software there, or confirm "
-        "that the machine is off (stonith_admin --confirm {node})"
+        "{resource} is not started elsewhere: {node} left the cluster while it ran there; start the cluster software there, or if "
+        "the machine is off, see `crm status`"
     ),
     "node-incomplete": "a <node> needs an id and a uname",
     "node-ping": "node {node} is of type 'ping', which is no longer supported",
