@@ -34,25 +34,18 @@ def test_a_node_that_is_cut_off_says_so_and_offers_no_confirmation() -> None:
     rig = SimulatedRig("broken-device")
     with contextlib.ExitStack() as repairs:
         rig.inject("cables-pulled", "n2", repairs)
-        rig.wait(110)
+        rig.wait(5)
+        assert "Next: check the cable" in rig.explain("n2")
+        rig.wait(105)
         own, peer = rig.query_status("n2"), rig.query_status("n1")
         assert own.banners[0].startswith("THIS NODE IS CUT OFF: it cannot send on eth0")
         assert "--confirm" not in run_crm(rig.cluster, "n2", "status")[1] + rig.explain("n2")
         assert [wait.command for wait in own.wait_reasons] == ["quorate links"] and not own.pending_decisions
         assert "stonith_admin --confirm n2" in peer.banners[0] and peer.pending_decisions
-
-
-def test_no_refusal_offers_a_confirmation_on_a_node_that_is_cut_off() -> None:
-    rig = SimulatedRig("broken-device")
-    with contextlib.ExitStack() as repairs:
-        rig.inject("cables-pulled", "n2", repairs)
-        rig.wait(5)
-        assert "Next: check the cable" in rig.explain("n2")
-        rig.wait(105)
         for line in ("configure property batch-limit=3", "resource stop web"):
-            (own_code, own), (_, peer) = (run_crm(rig.cluster, node, line) for node in ("n2", "n1"))
-            assert own_code and "This node is cut off" in own and "--confirm" not in own
-            assert "stonith_admin --confirm n2" in peer
+            code, refusal = run_crm(rig.cluster, "n2", line)
+            assert code and "This node is cut off" in refusal and "--confirm" not in refusal
+            assert "stonith_admin --confirm n2" in run_crm(rig.cluster, "n1", line)[1]
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -99,6 +92,17 @@ def test_a_needless_second_copy_is_told_and_is_no_downtime() -> None:
     play_fault(rig, "ports-down", "n2")
     assert "Unavailable: no service\nCause: n2 was cut off" in rig.explain("n1")
     assert "Then: Meanwhile n2 started server too" in rig.explain("n1")
+
+
+def test_the_sides_are_joined_although_a_failure_has_begun_the_incident_of_one() -> None:
+    rig = SimulatedRig("harmless")
+    with contextlib.ExitStack() as repairs:
+        rig.inject("crash", "n1", repairs)
+    play_fault(rig, "ports-down", "n2")
+    for node in rig.nodes:
+        reports = [rig.explain(node, incident.id) for incident in rig.query_status(node).incidents]
+        assert len(reports) == 2
+        assert all("n2 was cut off" in report and "direct cable" not in report for report in reports)
 
 
 def test_a_hang_has_one_figure_for_the_whole_service() -> None:

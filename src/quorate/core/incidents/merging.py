@@ -44,11 +44,13 @@ def merge_shares(shares: Iterable[Share], at: int) -> StoredRecord:
     for record in records:
         for incident in record.incidents:
             versions.setdefault(incident.id, []).append(incident)
+    incidents = sort_incidents(map(_merge_versions, versions.values()))
+    sides = [side for incident in incidents for fact in incident.facts for side in fact.sides if side.epoch]
     boots = [record.former_boot for record in records if record.former_boot is not None]
     return replace(
         records[0],
         at=at,
-        incidents=tuple(sort_incidents(map(_merge_versions, versions.values()))),
+        incidents=tuple(_add_far_sides(incident, sides) for incident in incidents),
         former_boot=max(boots, key=lambda boot: (boot.epoch, boot.alive_at)) if len(boots) == len(records) else None,
     )
 
@@ -59,6 +61,24 @@ def _merge_versions(versions: list[Incident]) -> Incident:
     for other in versions:
         merged = _add_account(merged, other)
     return merged
+
+
+def _add_far_sides(incident: Incident, sides: list[Side]) -> Incident:
+    """Add the lost nodes' accounts from other incidents. A failure that only one side has seen gives them different ids."""
+
+    def complete(loss: Fact) -> Fact:
+        if len(loss.sides) != 1:
+            return loss
+        own = loss.sides[0]
+        lost_nodes = {fact.node for fact in incident.facts if fact.at == loss.at and fact.sides == loss.sides}
+        far_sides = (
+            side
+            for side in sides
+            if side.epoch == own.epoch and lost_nodes.intersection(side.nodes) and set(own.nodes).isdisjoint(side.nodes)
+        )
+        return replace(loss, sides=join_sides((own, *far_sides)))
+
+    return replace(incident, facts=tuple(map(complete, incident.facts)))
 
 
 def _rank_version(incident: Incident) -> tuple[bool, bool, int]:

@@ -77,7 +77,8 @@ class LiveFactReader:
         }
         self._watched, self.companions = {}, {}
 
-    def list_losses(self, event: group.ViewChanged, carrier: CarrierView, now: int) -> Iterator[Fact]:
+    def list_losses(self, event: group.ViewChanged, carrier: CarrierView, epoch: int, now: int) -> Iterator[Fact]:
+        """Yield the losses that have ended the view with this epoch."""
         cluster, view = self._cluster, event.view
         if cluster.configuration.node_id not in view.members:
             self.lose_sight(now)
@@ -85,7 +86,7 @@ class LiveFactReader:
         stayed = set(map(cluster.configuration.name_of, view.transitional))
         self.companions = {name: number for name, number in self.companions.items() if name in stayed}
         name_of, promised = cluster.configuration.name_of, cluster.promises.records.get(cluster.node)
-        side = self.losses.describe_side(view, name_of, carrier, now)
+        side = replace(self.losses.describe_side(view, name_of, carrier, now), epoch=epoch)
         if len(side.nodes) == 1 and promised is not None and promised.promise.has_watchdog:
             side = replace(side, has_watchdog=True)
         for node_id, was_member in list(self._watched.items()):

@@ -126,7 +126,7 @@ class IncidentKeeper(ManagerPart):
                 outputs += self._send_share(at, may_be_large=False)
             case group.ViewChanged():
                 self._view_began_at, self._exchange = now, None
-                for fact in reader.list_losses(event, self._carrier, now):
+                for fact in reader.list_losses(event, self._carrier, self._epoch, now):
                     self._add(fact, f"{self._view_origin} ended")  # Both sides of a split arrive at the same id.
             case group.EngineDied():
                 reader.lose_sight(now)

@@ -69,6 +69,7 @@ class Side(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The nodes that stayed together when contact with others was lost, and what a lone one knew about itself."""
 
     nodes: tuple[str, ...] = ()
+    epoch: int = 0  # Of the view that the sides have shared; 0 if it is unknown.
     dead_ports: tuple[str, ...] = ()  # All its heartbeat NICs or links, if it could send on none of them.
     is_unplugged: bool = False  # The NICs that lead to its clients had no carrier either.
     paused_ns: int = 0  # It had just stood still for this long.

@@ -38,6 +38,7 @@ def join_sides(sides: Iterable[Side]) -> tuple[Side, ...]:
         joined[index : index + 1] = [
             Side(
                 nodes=max(known.nodes, side.nodes, key=len),
+                epoch=known.epoch or side.epoch,
                 dead_ports=known.dead_ports or side.dead_ports,
                 is_unplugged=known.is_unplugged or side.is_unplugged,
                 paused_ns=known.paused_ns or side.paused_ns,
