@@ -190,8 +190,8 @@ complete -c quorate -n '__quorate_at "quorate replay"' -s c -l command -r -f -d 
 complete -c quorate -n '__quorate_at "quorate replay"' -l json -d 'Print JSON'
 complete -c quorate -n '__quorate_at "quorate replay"' -s h -l help -d 'Show this message and exit'
 complete -c quorate -n '__quorate_at "quorate replay" 0 0' -F
-complete -c quorate -n '__quorate_at "quorate what-if"' -l incident -r -f -d 'The incident at that time (default: the last one)'
-complete -c quorate -n '__quorate_at "quorate what-if"' -l recording -r -F -d 'A report or a directory with recordings, instead of this node\'s'
+complete -c quorate -n '__quorate_at "quorate what-if"' -l incident -r -f -d 'The incident at that time, or with that ID (default: the last one)'
+complete -c quorate -n '__quorate_at "quorate what-if"' -l recording -r -F -d 'A report or a directory with recordings, instead of the cluster\'s'
 complete -c quorate -n '__quorate_at "quorate what-if"' -l json -d 'Print JSON'
 complete -c quorate -n '__quorate_at "quorate what-if"' -s h -l help -d 'Show this message and exit'
 complete -c quorate -n '__quorate_at "quorate dot"' -l svg -d 'Print an SVG picture'
