@@ -63,8 +63,8 @@ def site() -> Site:
 def test_identical_nodes_have_no_findings(site: Site) -> None:
     report = site.check()
     assert report["lacks"] == [] and report["not_checked"] == [], report
-    # Without `two_node`, the survivor of this pair would have no quorum.
-    assert report["exit_code"] == 2 and "would not fail web over" in str(report["verdict"]), report
+    # The fence device was never tested, which is a doubt but no finding of the comparison.
+    assert report["exit_code"] == 0 and str(report["verdict"]).startswith("UNKNOWN: nothing was found"), report
 
 
 def test_a_defect_of_the_standby_is_named_while_the_service_runs(site: Site) -> None:
