@@ -149,6 +149,10 @@ def _first_difference(comparison: ComparedService, path: str) -> int | None:
     reference_digests = [entry.partition(":")[2] for entry in comparison.reference_value("lines", path).split()]
     if not node_entries or not reference_digests:
         return 0
+    numbers = [int(number) for number, _, _ in node_entries]
+    if numbers != sorted(numbers) and [digest for _, _, digest in node_entries] != reference_digests:
+        known_digests = set(reference_digests)  # The node has sorted the file's settings.
+        return min((int(number) for number, _, digest in node_entries if digest not in known_digests), default=0)
     for position, (number, _, digest) in enumerate(node_entries):
         if position >= len(reference_digests) or reference_digests[position] != digest:
             return int(number)

@@ -14,6 +14,7 @@ from quorate.core.readiness.node_names import shared_networks
 from quorate.model.comparison import BLANK
 from quorate.model.secrets import names_a_secret
 
+from .flat_settings import in_fixed_order
 from .regular_files import open_regular_file
 
 READ_BYTES_MAX = 1024**3  # per check
@@ -34,7 +35,7 @@ def significant_lines(path: str, text: str) -> dict[int, str]:
         is_comment = words.startswith(("#", ";", "//")) and not (number == 1 and words.startswith("#!"))
         if words and not is_comment and not _NODE_SPECIFIC_LINE.match(words):
             lines[number] = _indentation(path, line) + _without_layout(words)
-    return lines
+    return in_fixed_order(path, lines)
 
 
 def _indentation(path: str, line: str) -> str:

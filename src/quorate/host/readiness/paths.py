@@ -20,7 +20,9 @@ from pathlib import PurePath
 
 import msgspec
 
+from quorate import _build
 from quorate.base import unit_guards
+from quorate.host.process.builds import OUTSIDE_DIRECTORIES
 from quorate.model.readiness import PATHS_MAX
 
 from .regular_files import read_small_file
@@ -75,6 +77,14 @@ class PathOrigin(msgspec.Struct, frozen=True, kw_only=True):
 
 def is_below(path: str, directories: Iterable[str]) -> bool:
     return any(path == directory or path.startswith(directory.rstrip("/") + "/") for directory in directories)
+
+
+def is_in_build_copy(path: str) -> bool:
+    """Return whether a path is in a node's private copy of quorate, whose name is different on each node.
+
+    Its agents run from there, and so do the processes that they start.
+    """
+    return _build.COPIES_DIRECTORY in path.split("/") or is_below(path, map(str, OUTSIDE_DIRECTORIES))
 
 
 def load_text(path: str) -> str | None:
@@ -211,6 +221,8 @@ class ServicePathFinder:
         self, path: str, named_by: str, directories: tuple[str, ...], depth: int, *, is_searched: bool = True
     ) -> None:
         if path == "/" or "\0" in path or path in self.paths or is_below(path, _IGNORED_DIRECTORIES):
+            return
+        if is_in_build_copy(path):
             return
         if len(self.paths) >= PATHS_MAX or depth > DEPTH_MAX:
             self.is_truncated = True
