@@ -11,9 +11,12 @@ import pytest
 
 from quorate.core.arbitration.own_carrier import OwnCarrier
 from quorate.core.incidents import merging
+from quorate.core.manager.clients.answers import reply_to_client
+from quorate.core.manager.cut_off import withdraw_confirmation
 from quorate.model.incidents import Fact, Incident
+from quorate.model.sentences import Sentence
 from quorate.model.state.incidents import StoredRecord
-from quorate.model.words import LANGUAGES, table
+from quorate.model.words import LANGUAGES, in_words, table, template_fields
 from quorate.simulation.faults.surroundings import Partition
 from tests.campaigns.shell import run_crm
 from tests.incident_grid.runner import play
@@ -48,11 +51,12 @@ def test_a_node_that_is_cut_off_says_so_and_offers_no_confirmation() -> None:
             assert "stonith_admin --confirm n2" in run_crm(rig.cluster, "n1", line)[1]
 
 
-@pytest.mark.parametrize("language", LANGUAGES)
-def test_a_refusal_names_the_confirmation_only_in_its_remedy(language: str) -> None:
-    """A node that is cut off replaces the remedy. The scheduler's warnings cannot know that it is."""
-    problems = [template.partition("\n")[0] for template in table(language, "refusals").values()]
-    assert not [text for text in (*problems, *table(language, "warnings").values()) if "--confirm" in text]
+@pytest.mark.parametrize("name", [name for name, text in table("english", "refusals").items() if "--confirm" in text])
+def test_each_refusal_keeps_its_problem_and_loses_the_confirmation(name: str) -> None:
+    message = Sentence(f"refusals.{name}", dict.fromkeys(template_fields(table("english", "refusals")[name]), "n1"))
+    reply = withdraw_confirmation(reply_to_client(1, 1, 1, message, None), ("eth0",)).answer
+    assert reply.message.startswith(in_words(message)[:20]) and "repair eth0 here" in reply.message
+    assert not any("--confirm" in in_words(reply.localized_message, language) for language in LANGUAGES)
 
 
 def test_a_direct_cable_to_a_node_that_was_shut_down_raises_no_alarm() -> None:

@@ -59,8 +59,10 @@ def withdraw_confirmation(effect: fx.Effect, ports: tuple[str, ...]) -> fx.Effec
     """Return the effect. If it is a refusal that offers a confirmation, it advises the repair of these ports instead."""
     if not (isinstance(effect, fx.AnswerClient) and isinstance(reply := effect.answer, protocol.Reply)):
         return effect
-    problem, remedy = problem_and_remedy(reply.localized_message or "")
-    if CONFIRM_COMMAND not in in_words(remedy):
+    if not reply.rc or CONFIRM_COMMAND not in reply.message:
         return effect
+    problem, remedy = problem_and_remedy(reply.localized_message or reply.message)
+    if not remedy:  # The wording of a refusal that the log stores is fixed. Its remedy follows a semicolon.
+        problem = reply.message.partition("; ")[0]
     message = say("losses.cut-off-refusal", problem=problem, ports=ports)
     return replace(effect, answer=replace(reply, message=in_words(message), localized_message=message))

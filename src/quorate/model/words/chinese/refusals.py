@@ -84,7 +84,7 @@ SENTENCES: Mapping[str, str] = {
     "is-alive": "{node} 是集群成员并正常工作；没有需要接管的服务",
     "is-off": "{node} 已确定断电；不需要任何答复",
     "left-serving": (
-        "{node} 离开集群时仍有服务在运行\n；请隔离它（`stonith_admin --fence {node}`），"
+        "{node} 离开集群时仍有服务在运行；请隔离它（`stonith_admin --fence {node}`），"
         "或确认它已断电（`stonith_admin --confirm {node}`）"
     ),
     "booted-look": "{node} 已重新启动；请重新查看后再决定",
@@ -123,7 +123,7 @@ SENTENCES: Mapping[str, str] = {
     "node-left-serving": "{node} 离开集群时仍有服务在运行；移除它之前，请停止这些服务或隔离该节点",
     "node-joins": "{node} 已启动但尚未加入集群；请稍后重试",
     "node-may-act": (
-        "{node} 离线，但无法确定它已断电，它可能仍按原设置运行\n；请启动它、隔离它，或确认它已断电（`stonith_admin --confirm {node}`）"
+        "{node} 离线，但无法确定它已断电，它可能仍按原设置运行；请启动它、隔离它，或确认它已断电（`stonith_admin --confirm {node}`）"
     ),
     "still-in-ring": "Corosync 仍在 {nodes:row} 上运行；请先在那里停止它：`systemctl stop corosync`",
     "engine-alone": "集群引擎必须单独更改：`quorate engine {engine}`；然后再更改其他设置",

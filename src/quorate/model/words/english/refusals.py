@@ -145,7 +145,7 @@ SENTENCES: Mapping[str, str] = {
     "is-alive": "{node} is a member and alive; there is nothing to take over",
     "is-off": "{node} is certainly off already; nothing waits for a word",  # no decision is needed
     "left-serving": (
-        "{node} left the cluster while services ran on it\n; fence it (stonith_admin --fence {node}) or confirm that it is off "
+        "{node} left the cluster while services ran on it; fence it (stonith_admin --fence {node}) or confirm that it is off "
         "(stonith_admin --confirm {node})"
     ),
     # the node has rebooted since the request
@@ -201,7 +201,7 @@ SENTENCES: Mapping[str, str] = {
     "node-left-serving": "services ran on when {node} left the cluster; stop them, or fence it, before it is removed",
     "node-joins": "{node} is up and has not joined yet; try again in a moment",
     "node-may-act": (  # an offline node may still use the old settings
-        "{node} is away and not known to be off, so it may still act by the former settings\n; start it, fence it, or confirm that "
+        "{node} is away and not known to be off, so it may still act by the former settings; start it, fence it, or confirm that "
         "it is off (stonith_admin --confirm {node})"
     ),
     "still-in-ring": "Corosync still runs on {nodes:spaced}; stop it there first: systemctl stop corosync",
