@@ -1,0 +1,69 @@
+"""Collects the facts about what a service uses of its machine: other local services, mounts and login accounts."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Iterator, Sequence
+
+from quorate.core.readiness.evidence import LISTENER_QUESTION, LOGIN_QUESTION, MOUNT_QUESTION
+from quorate.model.readiness import Candidate, Look, ReadinessFact
+from quorate.model.secrets import names_a_secret
+from quorate.model.sentences import LocalizedText
+
+from .digests import FileDigester
+from .local_services import LocalServices
+from .logins import LocalAccounts, PamStack
+from .mounts import mount_facts, mount_point_fact
+from .network import ADDRESS_AGENTS
+from .paths import ServicePathFinder, is_below
+from .units import Unit
+
+SURROUNDING_QUESTIONS = (LISTENER_QUESTION, LOGIN_QUESTION, MOUNT_QUESTION)
+
+
+def follow_pam(path_finder: ServicePathFinder, units: Sequence[Unit], programs: Sequence[str]) -> PamStack:
+    """Return the PAM files that a service's settings name, or else those named after it. Add them to its paths."""
+    names = (*map(os.path.basename, programs), *(unit.name.rpartition(".")[0].partition("@")[0] for unit in units))
+    stack = PamStack(names, path_finder.texts.values())
+    stack.add_paths(path_finder)
+    return stack
+
+
+class Surroundings:
+    """This node's sockets and accounts, for all services. The methods raise LocalizedError, NotChecked or OSError."""
+
+    def __init__(self, request: Look) -> None:
+        self._request, self._local_services = request, LocalServices(request)
+        self._accounts = LocalAccounts(FileDigester(request.salt, ()), tuple(request.disks))
+
+    def service_results(
+        self,
+        candidate: Candidate,
+        path_finder: ServicePathFinder,
+        units: Sequence[Unit],
+        pids: Collection[int],
+        stack: PamStack,
+    ) -> Iterator[ReadinessFact | LocalizedText]:
+        if candidate.agent in ADDRESS_AGENTS:
+            return
+        yield from self._accounts.service_facts(stack)
+        yield from self._local_services.resolver_facts()
+        if not candidate.is_active:
+            return
+        settings = {name: f"{name}={value}" for name, value in candidate.parameters.items() if not names_a_secret(name)}
+        for unit in units:
+            variables = (f"{name}={value}" for name, value in unit.command.environment.items())
+            settings[unit.name] = " ".join((*unit.command.argv, *variables))
+        yield from self._local_services.used_facts({**settings, **path_finder.texts, **stack.texts}, pids)
+        paths = [*path_finder.paths, *self._accounts.list_homes(stack)]
+        paths += [os.path.realpath(path) for path in paths if not is_below(path, self._request.disks)]
+        yield from mount_facts(self._request, dict.fromkeys(paths), units, path_finder.texts.values())
+
+    def answer(self, question: str, name: str) -> Iterator[ReadinessFact]:
+        """Yield the facts for one of the `SURROUNDING_QUESTIONS`."""
+        if question == LISTENER_QUESTION:
+            yield self._local_services.listener_fact(name)
+        elif question == MOUNT_QUESTION:
+            yield mount_point_fact(name)
+        else:
+            yield from self._accounts.account_facts(name)
