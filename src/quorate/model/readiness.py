@@ -144,4 +144,6 @@ class Look(msgspec.Struct, frozen=True, kw_only=True):
     # the node's own names and addresses, which are expected to differ between nodes
     marks: tuple[str, ...] = ()
     virtual_ips: tuple[str, ...] = ()  # the addresses that the cluster's resources bring up, in canonical form
+    cluster_units: tuple[str, ...] = ()  # the units and init scripts of all resources, not only of the candidates
+    cluster_agents: tuple[str, ...] = ()  # the agents of all resources
     trials: tuple[ParameterTrial, ...] = ()

@@ -36,6 +36,7 @@ from quorate.model import python
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.packaged_units import mount_unit_directory
 from quorate.model.agents.programs import NoSuchAgent
+from quorate.model.boot import UNIT_CLASSES
 from quorate.model.cib import Cib
 from quorate.model.masking.agent_output import collect_secrets
 from quorate.model.messages import protocol
@@ -70,6 +71,7 @@ def could_start(
     cib_xml = status.cib or b""
     own_identifiers = _node_identifiers(settings, cib_xml.decode(errors="replace"))
     cluster = unpack(amend(Cib.parse(cib_xml)).root, local_now())
+    parts = [rsc for top in cluster.resources for rsc in primitives(top) if rsc.agent_type]
     common_plan = Look(
         node=settings.node,
         candidates=(),
@@ -79,6 +81,8 @@ def could_start(
         links=_links(cluster, settings.node),
         marks=own_identifiers,
         virtual_ips=_virtual_ips(cluster, settings.node),
+        cluster_units=tuple({rsc.agent_type for rsc in parts if rsc.agent_class in UNIT_CLASSES}),
+        cluster_agents=tuple({rsc.agent_type for rsc in parts}),
     )
     # The drill compares facts about each service across the nodes. If another node reported a fact that this node did
     # not, a follow-up request lists it in `also`, and only those facts are checked. `marks` has this node's own names

@@ -29,6 +29,7 @@ from .evidence import list_compared_items, list_missing_facts, list_questions
 from .node_names import is_name_of, is_same_host
 from .runtime_paths import is_created_at_runtime
 from .special import SPECIAL_CHECKS
+from .surroundings import list_unknown_passwords
 
 Severity = Literal["error", "warning"]
 FactsByKey = dict[tuple[str, str], ReadinessFact]  # by (kind, name)
@@ -141,6 +142,7 @@ def find_unchecked(
             for fact in comparison.node_facts("unread")
             if ("leads-to-disk", fact.name) not in comparison.facts
         ]
+        messages += [(comparison.node, message) for message in list_unknown_passwords(comparison)]
         names_by_node: dict[str, dict[str, None]] = {}
         for node, fact in () if comparison.is_reference else list_missing_facts(comparison):
             names_by_node.setdefault(node, {})[fact.name] = None

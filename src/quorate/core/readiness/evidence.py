@@ -20,6 +20,7 @@ _ONE_SIDED_KINDS = frozenset(
     unloadable needed-unit forbidden-path stale-map unwritable unread cannot-bind names-address serves taken activates
     guarded-socket from package alternative on-disk local-group leads-to-disk link optional lines tree-files
     content key certificate certificate-from certificate-for certificate-key confined disk-kind mount-point
+    resolver needs-shell unlisted-shell
     """.split()
 )
 # These describe the thing that a fact of another kind says to exist.
@@ -28,17 +29,22 @@ _OWNER_KINDS: Mapping[str, str] = {
     **dict.fromkeys(("user-number", "shell", "groups-of", "limits"), "user"),
     **dict.fromkeys(("unit-files", "unit-parts"), "unit"),
     **dict.fromkeys(("link-of", "mtu-of"), "network-of"),
+    **dict.fromkeys(("password", "login-home"), "login"),
     "group-number": "group",
 }
 _ALWAYS_REPORTED_KINDS = ("digest", "unit-files")  # A node of release 0.5.0 has neither, even as the reference.
 # A node answers a question that it does not know with an empty fact of that kind. So a question that is newer than
 # release 0.5.0 has a kind of its own, or else that answer would say that the thing is absent.
 TREE_QUESTION, PATTERN_QUESTION, UNIT_QUESTION = "about-tree", "about-pattern", "about-unit"
+LISTENER_QUESTION, MOUNT_QUESTION, LOGIN_QUESTION = "about-listener", "about-mount", "about-login"
 _QUESTION_BY_KIND: Mapping[str, str] = {
     **{kind: kind for kind in ("path", "user", "group", "host", "locale")},
     "tree": TREE_QUESTION,
     "pattern": PATTERN_QUESTION,
     "unit": UNIT_QUESTION,
+    "local-service": LISTENER_QUESTION,
+    "mount": MOUNT_QUESTION,
+    "login": LOGIN_QUESTION,
 }
 _DETAIL_KINDS = {"digest": "lines", "tree": "tree-files"}  # They show whether a difference matters, and where it is.
 _TOPICS: Mapping[str, str] = {
@@ -49,9 +55,11 @@ _TOPICS: Mapping[str, str] = {
     "key": "certificates",
     "user": "accounts",
     "group": "accounts",
+    "login": "accounts",
+    "local-service": "ports",
     "agent-says": "tests",
     "test-says": "tests",
-    **dict.fromkeys(("disk", "volume-group", "mount-point"), "disks"),
+    **dict.fromkeys(("disk", "volume-group", "mount-point", "mount"), "disks"),
     **dict.fromkeys(("network-of", "card", "host", "firewall", "way-out"), "network"),
     **dict.fromkeys(("setting", "module", "locale", "program"), "system"),
 }

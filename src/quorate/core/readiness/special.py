@@ -21,6 +21,7 @@ from quorate.model.values import parse_digits
 from .compared_service import ComparedService, Problems
 from .files import FILE_COMPARISONS
 from .node_names import first_unmatched_rule
+from .surroundings import SURROUNDING_COMPARISONS
 
 EXPIRY_WARNING_SECONDS = 21 * 86_400
 _WILDCARD_ADDRESSES = ("0.0.0.0", "*", "::", "")
@@ -320,6 +321,7 @@ _COMPARISONS = (
     _check_bound_addresses,
     _check_keys,
     _check_confinement_and_firewall,
+    *SURROUNDING_COMPARISONS,
 )
 
 

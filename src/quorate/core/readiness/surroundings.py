@@ -25,7 +25,7 @@ def _check_local_services(comparison: ComparedService) -> Problems:
             yield "warning", message
     for fact in comparison.node_facts("resolver"):
         # If the cluster runs the name server, it comes along.
-        if fact.value == "down" and comparison.reference_value("resolver", fact.name) in ("", "outside"):
+        if fact.value == "down" and comparison.reference_value("resolver", fact.name) == "outside":
             yield "warning", say("readiness.no-resolver", path=fact.name)
 
 
@@ -73,7 +73,9 @@ def _compare_passwords(comparison: ComparedService, name: str) -> str:
         return ""
     if own[1] == other[1]:
         return "readiness.other-password"
-    is_older = own[2].isdecimal() and other[2].isdecimal() and parse_digits(own[2]) + _SETUP_DAYS_MAX < parse_digits(other[2])
+    is_older = (
+        own[2].isdecimal() and other[2].isdecimal() and parse_digits(own[2]) + _SETUP_DAYS_MAX < parse_digits(other[2])
+    )
     return "readiness.older-password" if is_older else "readiness.other-salt"
 
 

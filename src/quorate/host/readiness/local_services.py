@@ -16,7 +16,8 @@ from typing import NamedTuple
 from quorate.base.cgroups import is_service_cgroup
 from quorate.base.checks.programs import output
 from quorate.base.optional_files import read_text_or_empty
-from quorate.model.agents.programs import unit_name
+from quorate.base.unit_guards import GuardFiles
+from quorate.model.agents.programs import is_valid_name, unit_name
 from quorate.model.readiness import Look, ReadinessFact
 
 from .units import query_units
@@ -103,7 +104,9 @@ class LocalServices:
     @cached_property
     def _cluster_pids(self) -> set[int]:
         """The processes of the units that the cluster runs, and of those that they start."""
-        names = self._request.cluster_units
+        names = [name for name in self._request.cluster_units if is_valid_name("systemd", name)]
+        if not names or not GuardFiles().has_systemd():
+            return set()
         pids = {pid for name in names for unit in query_units((unit_name(name),)) for pid in unit.pids}
         return pids | {1} if any(name.endswith(".socket") for name in names) else pids
 
@@ -132,7 +135,9 @@ class LocalServices:
         if not servers or not all(map(_is_loopback, servers)):
             return
         listeners = [
-            socket for socket in self._listeners if socket.name == "udp/53" and socket.address in (*servers, *_WILDCARDS)
+            socket
+            for socket in self._listeners
+            if socket.name == "udp/53" and socket.address in (*servers, *_WILDCARDS)
         ]
         is_outside = any(socket.pids and not self._is_run_by_cluster(socket) for socket in listeners)
         yield ReadinessFact("resolver", RESOLVER_FILE, "outside" if is_outside else "cluster" if listeners else "down")
@@ -142,7 +147,9 @@ class LocalServices:
             return []
         path_by_inode = {socket.port: socket.address for socket in self._connections if socket.protocol == "unix"}
         names = {
-            path_by_inode.get(socket.peer_port) if socket.protocol == "unix" else f"{socket.protocol}/{socket.peer_port}"
+            path_by_inode.get(socket.peer_port)
+            if socket.protocol == "unix"
+            else f"{socket.protocol}/{socket.peer_port}"
             for socket in self._connections
             if not socket.pids.isdisjoint(pids)
         }
@@ -165,7 +172,9 @@ def _list_named(listeners: Sequence[Socket], text: str) -> Iterator[Socket]:
     ports = {port for match in _LOOPBACK_PORT.findall(text) for port in match}
     ports.update(_PORT_SETTING.findall(text) if _HOST_SETTING.search(text) else ())
     ports.update(("53",) if _RESOLVER_SETTING.search(text) else ())
-    paths = {re.sub(r"^/var/run/", "/run/", os.path.normpath(word)) for word in _SOCKET_PATH.findall(text) if "/" in word}
+    paths = {
+        re.sub(r"^/var/run/", "/run/", os.path.normpath(word)) for word in _SOCKET_PATH.findall(text) if "/" in word
+    }
     for socket in listeners:
         if socket.protocol != "unix":
             is_named = socket.port in ports

@@ -54,6 +54,7 @@ from .file_facts import (
 from .paths import ServicePathFinder, configuration_text, disk_group_ids, file_type, is_below, read_text_file
 from .proposals import judge_trials
 from .service_paths import add_unnamed_paths, follow_service, forget_created_paths, list_pids
+from .surroundings import SURROUNDING_QUESTIONS, Surroundings, follow_pam
 from .trees import tree_facts
 from .units import Unit, query_units
 from .unmounts import UnmountBegun, watch_for_unmounts
@@ -84,12 +85,14 @@ def collect_readiness(request: Look) -> Readiness:
             [name for items in request.also.values() for kind, name in items if kind == PEER_KIND],
             own_addresses(network.list_nics(), request.virtual_ips),
         )
+        surroundings = Surroundings(request)
         reports = {
             name: PrimitiveReport(
                 facts=_encodable_facts(
                     (
                         *_requested_facts(requested_items, digester, tuple(request.disks), request.links),
                         *_requested_path_facts(request, requested_items),
+                        *surroundings.requested_facts(requested_items),
                     )
                 )
             )
@@ -97,7 +100,7 @@ def collect_readiness(request: Look) -> Readiness:
         }
         return Readiness(node=request.node, services=reports)
     # `marks` are the node's own names and addresses, which are expected to differ between nodes
-    digester, node_facts = FileDigester(request.salt, request.marks), _NodeFacts(request.candidates)
+    digester, node_facts = FileDigester(request.salt, request.marks), _NodeFacts(request)
     services = {
         candidate.id: _service_report(request, candidate, digester, node_facts) for candidate in request.candidates
     }
@@ -117,6 +120,8 @@ def _requested_facts(
 ) -> Iterator[ReadinessFact]:
     """Yield the facts for (kind, name) items. An item that does not exist gets a fact with an empty value."""
     for kind, name in items:
+        if kind in SURROUNDING_QUESTIONS:
+            continue
         if kind == "path":
             yield from path_facts(name, "", digester, disks, digest_per_line=True)
             continue
@@ -156,7 +161,8 @@ def _requested_path_facts(request: Look, items: Iterable[tuple[str, str]]) -> It
 class _NodeFacts:
     """The facts about the whole node, collected once for all services."""
 
-    def __init__(self, candidates: Sequence[Candidate]) -> None:
+    def __init__(self, request: Look) -> None:
+        candidates, self.surroundings = request.candidates, Surroundings(request)
         # The symbolic links that exist only where the cluster runs their resource.
         self.cluster_links = [
             os.path.normpath(candidate.parameters["link"])
@@ -224,6 +230,7 @@ def _inspect_service(
         yield from _test_results(request, candidate, units, path_finder, programs, created_directories)
     skipped_paths = (*request.disks, *request.links)
     trees = add_unnamed_paths(path_finder, units, pids, skipped_paths)
+    pam_stack = follow_pam(path_finder, units, programs)
     if candidate.program:
         path_finder.add(candidate.program, candidate.agent, is_searched=False)
     user = units[0].command.user if units else sandboxed_tests.service_user(candidate)
@@ -246,6 +253,7 @@ def _inspect_service(
     yield from _storage_results(request, candidate, units, path_finder)
     if units and any(socket.pid == 1 for socket in node_facts.sockets):
         yield from machine.activating_socket_facts(candidate.agent)
+    yield from node_facts.surroundings.service_results(candidate, path_finder, units, pids, pam_stack)
 
 
 def _runs_as_unit(candidate: Candidate) -> bool:

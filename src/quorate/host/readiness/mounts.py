@@ -24,7 +24,9 @@ _LOCAL_TYPES = re.compile(r"ext[234]|xfs|btrfs|zfs|f2fs|jfs|reiserfs|bcachefs|vf
 _REMOTE_TYPES = re.compile(r"nfs4?|cifs|smb3|ceph|gfs2|ocfs2|lustre|virtiofs|9p|autofs|fuse\.(?!lxcfs|gvfs|portal).+")
 _SYSTEM_DIRECTORIES = ("/proc", "/sys", "/dev", "/run", "/tmp", "/var/tmp", "/boot")
 # To name one of these is not to use all that is below it.
-_GENERAL_DIRECTORY = re.compile(r"/[^/]*|/var/(?:lib|log|cache|spool|run|local)|/usr/(?:lib|share|local)")
+_GENERAL_DIRECTORY = re.compile(
+    r"/(?:etc|home|media|mnt|opt|root|srv|usr|var)?|/var/(?:lib|log|cache|spool|run|local)|/usr/(?:lib|share|local)"
+)
 
 
 def mount_facts(
@@ -39,7 +41,7 @@ def mount_facts(
     entries = [
         entry
         for entry in _list_outside_mounts(request)
-        if is_below(entry.directory, own_paths) or any(is_below(path, (entry.directory,)) for path in own_paths)
+        if is_below(entry.directory, own_paths) or any(is_below(path, (entry.directory,)) for path in local_paths)
     ]
     if not entries:
         return
@@ -57,7 +59,8 @@ def mount_facts(
 def mount_point_fact(directory: str) -> ReadinessFact:
     """Answer another node's "mount" fact."""
     if any(
-        entry.directory == directory or (_REMOTE_TYPES.fullmatch(entry.fstype) and is_below(directory, (entry.directory,)))
+        entry.directory == directory
+        or (_REMOTE_TYPES.fullmatch(entry.fstype) and is_below(directory, (entry.directory,)))
         for entry in list_entries(MOUNTS, ROOT)
     ):
         return ReadinessFact("mount", directory, "mounted")

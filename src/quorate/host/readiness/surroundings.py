@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from quorate.core.readiness.evidence import LISTENER_QUESTION, LOGIN_QUESTION, MOUNT_QUESTION
 from quorate.model.readiness import Candidate, Look, ReadinessFact
@@ -16,6 +16,7 @@ from .logins import LocalAccounts, PamStack
 from .mounts import mount_facts, mount_point_fact
 from .network import ADDRESS_AGENTS
 from .paths import ServicePathFinder, is_below
+from .trees import unread_fact
 from .units import Unit
 
 SURROUNDING_QUESTIONS = (LISTENER_QUESTION, LOGIN_QUESTION, MOUNT_QUESTION)
@@ -59,11 +60,15 @@ class Surroundings:
         paths += [os.path.realpath(path) for path in paths if not is_below(path, self._request.disks)]
         yield from mount_facts(self._request, dict.fromkeys(paths), units, path_finder.texts.values())
 
-    def answer(self, question: str, name: str) -> Iterator[ReadinessFact]:
-        """Yield the facts for one of the `SURROUNDING_QUESTIONS`."""
-        if question == LISTENER_QUESTION:
-            yield self._local_services.listener_fact(name)
-        elif question == MOUNT_QUESTION:
-            yield mount_point_fact(name)
-        else:
-            yield from self._accounts.account_facts(name)
+    def requested_facts(self, items: Iterable[tuple[str, str]]) -> Iterator[ReadinessFact]:
+        """Answer the `SURROUNDING_QUESTIONS` among the items. What stays unanswered is reported as not checked."""
+        for question, name in items:
+            try:
+                if question == LISTENER_QUESTION:
+                    yield self._local_services.listener_fact(name)
+                elif question == MOUNT_QUESTION:
+                    yield mount_point_fact(name)
+                elif question == LOGIN_QUESTION:
+                    yield from self._accounts.account_facts(name)
+            except OSError as error:
+                yield unread_fact(name, error)

@@ -47,6 +47,23 @@ SENTENCES: Mapping[str, str] = {
     "wrong-key": "the key in {path} does not belong to the certificate in {certificate}",
     "unwritable": "the user {value} cannot write {name}",
     "stale-map": "{name} lacks entries of {by}: run `postmap` or `postalias` on that file",
+    "no-listener": "nothing listens on the local socket {name}{by}; on {reference}, the service uses {program} there",
+    "no-resolver": "the local name server in {path} does not run",
+    "not-mounted": "nothing is mounted on {path}, and {reference} has a file system there that the cluster does not move",
+    "no-login": "there is no account for {names:several}, who can log in on {reference}",
+    "login-locked": "the password of {names:several} is locked or not set, unlike on {reference}",
+    "login-expired": "the account or password of {names:several} has expired, unlike on {reference}: see `chage -l`",
+    "unlisted-shell": "/etc/shells lacks the shell of {names:several}, so PAM refuses a login that works on {reference}",
+    "other-home": "the home directory of {names:several} is missing, or gives its user other rights than on {reference}",
+    "other-password": "the password of {names:several} is not the same as on {reference}",
+    "older-password": (
+        "the password of {names:several} was changed later on {reference} than here: copy its hash with `chpasswd -e`"
+    ),
+    "other-salt": (
+        "the password of {names:several} may differ from that on {reference}, because hashes with different salts cannot "
+        "be compared: copy the hash with `chpasswd -e`"
+    ),
+    "too-many-logins": "more than {most} accounts can log in, and the others were not compared",
     "push-files": "to keep a service's files equal, name them in its meta attribute `files`, and run `quorate service push NAME`",
     "coverage": "{parts:listed}",
     "no-coverage": "nothing",

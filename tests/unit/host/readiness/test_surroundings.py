@@ -1,0 +1,205 @@
+"""A service's local helpers, mounts and login accounts are compared, and what differs on healthy nodes is no alarm."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import socket
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from quorate.core.readiness import find_problems, find_unchecked, follow_up_requests
+from quorate.host.readiness import local_services, logins, mounts, paths, surroundings
+from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
+from quorate.model.words import in_words
+
+HASH = "$6$salt$winter"
+STOCK = {
+    "etc/ftpd.conf": "pam_service_name=ftpd\nroot @/srv/ftp\n",
+    "etc/pam.d/ftpd": "auth required pam_listfile.so item=user sense=deny file=@/etc/ftpusers\n@include common\n",
+    "etc/pam.d/common": "auth [success=1 default=ignore] pam_unix.so\nauth required pam_shells.so\n",
+    "etc/ftpusers": "guest\n",
+    "etc/shells": "/bin/sh\n/bin/false\n",
+    "etc/passwd": "partner:x:1600:1600::@/home/partner:/bin/false\nann:x:1:1::/:/bin/sh\nguest:x:2:2::/:/bin/sh\n",
+    "etc/shadow": f"partner:{HASH}:20000:0:99999:7:::\nann:$6$a$a:20000::::::\nguest:$6$b$b:20000::::::\n",
+    "etc/group": "sudo:x:27:ann\n",
+    "home/partner/note": "",
+    "srv/ftp/files/prices": "1",
+    "proc/mounts": "/dev/a / ext4 rw\n",
+}
+Files = dict[str, str | None]
+
+
+class Pair:
+    """Two nodes that take turns in one directory. n1 runs the service."""
+
+    def __init__(self, root: Path) -> None:
+        self.root, self.pids, self.disks = root, {1}, dict[str, bool]()
+
+    def install(self, changes: Files) -> surroundings.Surroundings:
+        shutil.rmtree(self.root, ignore_errors=True)
+        for name, text in (STOCK | changes).items():
+            if text is not None:
+                (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+                (self.root / name).write_text(text.replace("@/", f"{self.root}/"))
+        return surroundings.Surroundings(Look(node="", candidates=(), salt=b"key", disks=self.disks))
+
+    def ask(self, node: str, changes: Files) -> Readiness:
+        machine, self.finder = self.install(changes), paths.ServicePathFinder()
+        self.finder.follow_parameters({"config": f"{self.root}/etc/ftpd.conf"})
+        stack = surroundings.follow_pam(self.finder, (), ())
+        candidate = Candidate(id="ftp", standard="ocf", agent="ftpd", is_active=node == "n1")
+        results = machine.service_results(candidate, self.finder, (), self.pids, stack)
+        facts = tuple(fact for fact in results if isinstance(fact, ReadinessFact))
+        return Readiness(node=node, services={"ftp": PrimitiveReport(facts=facts, is_active=candidate.is_active)})
+
+    def compare(self, active: Files, standby: Files, between: Callable[[], object] = lambda: None) -> str:
+        answers = {"n1": self.ask("n1", active)}
+        between()
+        answers["n2"] = self.ask("n2", standby)
+        questions = follow_up_requests(answers).get("n2", {}).get("ftp", ())
+        report = PrimitiveReport(facts=tuple(self.install(standby).requested_facts(questions)))
+        details = {"n2": Readiness(node="n2", services={"ftp": report})}
+        assert b"winter" not in msgspec.msgpack.encode((answers, details))
+        lines = [
+            f"{found.severity}: {in_words(found.localized_message)}" for found in find_problems(answers, details, 0)
+        ]
+        lines += (f"unchecked: {in_words(message)}" for _, message in find_unchecked(answers, details))
+        return "\n".join(lines).replace(f"{self.root}/", "")
+
+
+@pytest.fixture
+def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Pair:
+    root = tmp_path / "node"
+    monkeypatch.setattr(paths, "_IGNORED_DIRECTORIES", ())
+    monkeypatch.setattr(logins, "ETC", root / "etc")
+    monkeypatch.setattr(mounts, "ROOT", root)
+    monkeypatch.setattr(mounts, "_SYSTEM_DIRECTORIES", ())
+    monkeypatch.setattr("quorate.core.readiness.runtime_paths._RUNTIME_DIRECTORIES", ())
+    monkeypatch.setattr(local_services, "RESOLVER_FILE", str(root / "etc/resolv.conf"))
+    monkeypatch.setattr(local_services, "output", lambda _: "")
+    return Pair(root)
+
+
+def shadow(fields: str) -> Files:
+    return {"etc/shadow": f"partner:{fields}\n"}
+
+
+@pytest.mark.parametrize(
+    ("standby", "words"),
+    [
+        ({"etc/passwd": ""}, "warning: there is no account for partner,"),
+        (shadow(f"!{HASH}:20000::::::"), "warning: the password of partner is locked"),
+        (shadow(f"{HASH}:20000:::::20001:"), "warning: the account or password of partner has expired"),
+        (shadow(f"{HASH}:20000::1::::"), "warning: the account or password of partner has expired"),
+        (shadow("$6$salt$autumn:20000::::::"), "warning: the password of partner is not the same"),
+        (shadow("$6$other$autumn:19000::::::"), "warning: the password of partner was changed later on n1"),
+        (shadow("$6$other$autumn:20000::::::"), "unchecked: the password of partner may differ"),
+        ({"etc/shells": "/bin/sh\n"}, "warning: /etc/shells lacks the shell of partner"),
+        ({"home/partner/note": None}, "warning: the home directory of partner is missing"),
+    ],
+)
+def test_a_login_that_may_fail_is_named(pair: Pair, standby: Files, words: str) -> None:
+    [line] = pair.compare({}, standby).splitlines()
+    assert line.startswith(words)
+
+
+@pytest.mark.parametrize(
+    "standby",
+    [
+        {},
+        {"etc/shells": "/bin/false\n/usr/bin/tmux\n"},
+        shadow(f"{HASH}:20500::::::"),  # An administrator and a user whom PAM refuses have no password here.
+        {"etc/passwd": "partner:x:1601:1601::@/home/partner:/bin/false\n"},
+    ],
+)
+def test_logins_that_work_raise_no_alarm(pair: Pair, standby: Files) -> None:
+    assert pair.compare({}, standby) == ""
+
+
+def test_pam_files_and_their_lists_belong_to_the_service(pair: Pair) -> None:
+    pair.ask("n1", {})
+    assert {f"{pair.root}/etc/{name}" for name in ("pam.d/ftpd", "pam.d/common", "ftpusers")} <= {*pair.finder.paths}
+    assert pair.compare({"etc/ftpd.conf": ""}, {"etc/ftpd.conf": "", "etc/passwd": ""}) == ""
+
+
+def mounted(directory: str, fstype: str = "ext4") -> Files:
+    return {"proc/mounts": f"/dev/a / ext4 rw\n/dev/b @/{directory} {fstype} rw\n"}
+
+
+@pytest.mark.parametrize(
+    ("active", "standby", "directory"),
+    [
+        (mounted("srv/ftp/files"), {"srv/ftp/files/prices": None}, "srv/ftp/files"),
+        (mounted("home/partner"), {"etc/fstab": "/dev/b @/home/partner ext4 defaults\n"}, "home/partner"),
+        (mounted("srv", "nfs4"), {}, "srv"),
+        (mounted("srv/ftp/files"), mounted("srv/ftp/files", "xfs"), ""),
+        (mounted("srv/ftp/files"), {}, ""),  # It has the files on another partition.
+        (mounted("srv/backup", "nfs4"), {}, ""),
+        (mounted("srv/ftp/files", "overlay"), {"srv/ftp/files/prices": None}, ""),
+    ],
+)
+def test_a_mount_counts_if_the_standby_lacks_its_files(
+    pair: Pair, active: Files, standby: Files, directory: str
+) -> None:
+    assert pair.compare(active, standby).partition(",")[0] == (
+        directory and f"warning: nothing is mounted on {directory}"
+    )
+
+
+def test_a_mount_of_the_cluster_raises_no_alarm(pair: Pair) -> None:
+    pair.disks = {f"{pair.root}/srv/ftp/files": True}
+    assert pair.compare(mounted("srv/ftp/files", "nfs4"), {}) == ""
+
+
+@pytest.fixture
+def milter(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> Iterator[socket.socket]:
+    if not shutil.which("ss"):
+        pytest.skip("needs ss")
+    monkeypatch.setattr(local_services, "output", mounts.output)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        yield listener
+
+
+@pytest.mark.parametrize(
+    "setting",
+    ["milters = inet:127.0.0.1:{}", "pass http://localhost:{}/", "inet:{}@localhost", "host = ::1\nport = {}"],
+)
+def test_a_named_local_service_must_listen(pair: Pair, milter: socket.socket, setting: str) -> None:
+    port = milter.getsockname()[1]
+    files: Files = {"etc/ftpd.conf": setting.format(port)}
+    assert pair.compare(files, files) == ""
+    assert f"nothing listens on the local socket tcp/{port} (etc/ftpd.conf names" in pair.compare(
+        files, files, milter.close
+    )
+
+
+def test_a_local_service_of_the_cluster_or_an_unused_one_raises_no_alarm(
+    pair: Pair, milter: socket.socket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    files: Files = {"etc/ftpd.conf": f"127.0.0.1:{milter.getsockname()[1]}"}
+    assert not pair.ask("n1", {"etc/ftpd.conf": f"10.0.0.4:{milter.getsockname()[1]}"}).services["ftp"].facts
+    monkeypatch.setattr(local_services.LocalServices, "_cluster_pids", {os.getpid()})
+    assert pair.compare(files, files, milter.close) == ""
+
+
+SOCKETS = """\
+u_str LISTEN 0 9 /var/spool/postfix/dkim/dkim.sock 10 * 0 users:(("dkim",pid=4194400,fd=3))
+u_str LISTEN 0 9 /run/php/fpm.sock 11 * 0 users:(("fpm",pid=4194401,fd=3))
+u_str ESTAB 0 0 /run/php/fpm.sock 12 * 13 users:(("fpm",pid=4194401,fd=4))
+u_str ESTAB 0 0 * 13 * 12 users:(("ftpd",pid=1,fd=4))
+tcp LISTEN 0 9 [::]:6379 [::]:* users:(("redis",pid=4194402,fd=3))
+tcp ESTAB 0 0 [::1]:40000 [::1]:6379 users:(("ftpd",pid=1,fd=5))
+udp UNCONN 0 0 127.0.0.53%lo:53 0.0.0.0:* users:(("resolved",pid=4194403,fd=3))
+"""
+
+
+def test_connections_relative_sockets_and_the_resolver_count(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+    files: Files = {"etc/ftpd.conf": "milters = unix:dkim/dkim.sock", "etc/resolv.conf": "nameserver 127.0.0.53\n"}
+    monkeypatch.setattr(local_services, "output", lambda _: SOCKETS)
+    assert pair.compare(files, files) == ""
+    text = pair.compare(files, files, lambda: monkeypatch.setattr(local_services, "output", lambda _: ""))
+    assert all(words in text for words in ("uses dkim", "uses fpm", "uses redis", "local name server"))
