@@ -8,6 +8,7 @@ from quorate.model.sentences import LocalizedText, say
 
 from .compared_service import ComparedService, Problems
 from .runtime_paths import is_created_at_runtime, is_temporary_directory
+from .side_files import SIDE_FILE_COMPARISONS
 
 _NAMED_FILES_MAX = 5  # per tree
 _OVERRIDING_NAMES = (".htaccess", ".user.ini")  # A web server obeys such a file wherever it finds one.
@@ -134,7 +135,10 @@ def _check_contents(comparison: ComparedService) -> Problems:
             continue
         if (line := _first_difference(comparison, path)) is not None and not _has_other_package(comparison, path):
             location = say("drill.from-line", line=line) if line else ""
-            yield "warning", say("drill.content", path=path, where=location, reference=comparison.reference)
+            unsalted = comparison.node_value("unsalted", path)
+            is_salt = unsalted and unsalted == comparison.reference_value("unsalted", path)
+            code = "readiness.other-hashes" if is_salt else "drill.content"
+            yield "warning", say(code, path=path, where=location, reference=comparison.reference)
 
 
 def _first_difference(comparison: ComparedService, path: str) -> int | None:
@@ -253,4 +257,5 @@ FILE_COMPARISONS = (
     _check_trees,
     _check_links,
     _check_empty_directories,
+    *SIDE_FILE_COMPARISONS,
 )

@@ -25,6 +25,16 @@ _NAME = re.compile(r"[\w.-]+")
 _INDENTED_FORMATS = (".py", ".yaml", ".yml")
 # The name of the setting in a line. It ends before a number, so that `server.1` and `server.2` are one setting.
 _SETTING = re.compile(r"\W*(?:(?:export|set|define|environment)\W+)?([a-z_.-]*)", re.IGNORECASE)
+# The formats of crypt(5), htpasswd and Mosquitto, of LDAP and Dovecot, and of PostgreSQL.
+_SALTED_HASH = re.compile(
+    r"(?:\$(?:[1567]|2[abxy]|g?y|apr1|argon2\w{1,2}|pbkdf2[\w-]{0,8}|scrypt)\$|\{S(?:SHA\d{0,3}|MD5)\}|SCRAM-SHA-256\$\d+:)"
+    r"[\w./+=$,-]{16,}(?:(?<==):[\w/+]{43}=)?"
+)
+
+
+def without_salted_hashes(lines: Mapping[int, str]) -> dict[int, str]:
+    """Return the lines without their password hashes, which differ each time that the same password is set."""
+    return {number: _SALTED_HASH.sub("(hash)", line) for number, line in lines.items()}
 
 
 def significant_lines(path: str, text: str) -> dict[int, str]:

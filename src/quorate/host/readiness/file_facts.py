@@ -14,7 +14,7 @@ from quorate.core.readiness.runtime_paths import has_runtime_name, is_created_at
 from quorate.model.comparison import DATA
 from quorate.model.readiness import ReadinessFact
 
-from .digests import FileDigester, significant_lines
+from .digests import FileDigester, significant_lines, without_salted_hashes
 from .loaded import is_program
 from .paths import (
     SEARCHED_ENTRIES_MAX,
@@ -25,10 +25,9 @@ from .paths import (
     is_below,
     list_matches,
     load_text,
-    read_text_file,
     user_name,
 )
-from .regular_files import open_regular_file
+from .side_files import MAP_SUFFIXES, journal_facts, map_facts
 from .trees import is_database, unread_fact
 
 _ABSENT_ERRORS = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG)
@@ -44,7 +43,6 @@ _OWN_FILES = tuple(
     machine-id hostname mailname hosts resolv.conf passwd shadow group gshadow fstab mtab adjtime ld.so.cache
     """.split()
 )
-MAP_SUFFIXES = (".db", ".cdb", ".lmdb")  # Postfix's compiled tables, whose bytes differ with each `postmap`.
 _ZONE = re.compile(r"\sSOA\s")
 
 
@@ -95,7 +93,7 @@ def _content_facts(
         text = pem.comparable_text(path, text, digester)
     elif _is_data(path, status, text):
         yield ReadinessFact("digest", path, DATA, named_by)
-        yield from _stale_map_facts(path)
+        yield from map_facts(path, digester)
         return
     if is_own:
         yield ReadinessFact("digest", path, DATA, named_by)
@@ -104,7 +102,11 @@ def _content_facts(
     is_code = is_program(path) or path.endswith(_SOURCE_SUFFIXES) or is_below(path, ("/usr/share", "/usr/lib", "/lib"))
     digest = digester.digest_of_bytes(path) if text is None else digester.digest_of_lines(lines, is_code=is_code)
     yield ReadinessFact("digest", path, digest, named_by)
+    if not is_code:
+        yield from journal_facts(path)
     if digest_per_line:
+        if (unsalted_lines := without_salted_hashes(lines)) != lines:
+            yield ReadinessFact("unsalted", path, digester.digest_of_lines(unsalted_lines), named_by)
         yield ReadinessFact("lines", path, digester.line_digests(lines), named_by)
 
 
@@ -121,19 +123,6 @@ def _is_data(path: str, status: os.stat_result, text: str | None) -> bool:
 
 def _is_daemon_state(path: str, status: os.stat_result) -> bool:
     return is_below(path, _STATE_DIRECTORIES) and status.st_uid != 0
-
-
-def _stale_map_facts(path: str) -> Iterator[ReadinessFact]:
-    """Yield a fact if a compiled table lacks an entry of its source. Raises OSError."""
-    source, suffix = os.path.splitext(path)
-    if suffix not in MAP_SUFFIXES or not is_below(path, ("/etc",)) or (text := read_text_file(source)) is None:
-        return
-    with open_regular_file(path) as (file, size):
-        words = set(re.findall(r"[\w@.+-]+", file.read(min(size, 64 * 1024**2)).decode("ascii", "replace").lower()))
-    table = "\n".join(words)
-    wanted_words = re.findall(r"[\w@.+-]+", " ".join(significant_lines(source, text).values()).lower())
-    if any(word.isascii() and word not in words and word not in table for word in wanted_words):
-        yield ReadinessFact("stale-map", path, "stale", source)
 
 
 def unwritable_facts(paths: Iterable[str], user: str) -> Iterator[ReadinessFact]:

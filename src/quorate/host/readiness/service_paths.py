@@ -21,6 +21,7 @@ from .paths import (
     is_below,
     is_shared_directory,
     is_unused_name,
+    list_matches,
     read_text_file,
 )
 from .unit_commands import program_name
@@ -51,6 +52,14 @@ _MAPPED_LIBRARY = re.compile(r" (/\S+\.so(?:\.\d+)*)$", re.MULTILINE)
 _SYSTEM_LIBRARY = re.compile(r"(?:/usr)?/lib(?:64)?(?:/\w+-linux-\w+)?/[^/]+")  # The packages' versions cover these.
 _QUOTED_CONFIGURATION = re.compile(r"""["'](/etc/[\w./@+-]+)["']""")
 _SEARCHED_SOURCES_MAX = 200  # per tree
+_SCRIPT_SUFFIXES = (".php", ".inc", ".py", ".wsgi", ".rb", ".pl", ".cgi", ".lua", ".sh", ".js", ".env")
+# PHP has the place of its settings and enabled extensions compiled in. Debian has one for each version and server.
+_PHP_PROGRAM = re.compile(r"(libphp|php-fpm|php-cgi|php)(\d+\.\d+)?(?:\.so)?")
+_PHP_SERVERS = {"libphp": "apache2", "php-fpm": "fpm", "php-cgi": "cgi", "php": "cli"}
+_PHP_PLACES = (
+    ("/etc/php/{version}/{server}/php.ini", "/etc/php/{version}/{server}/conf.d"),
+    ("/etc/php.ini", "/etc/php.d"),
+)
 _PID = re.compile(r"\s*(\d{1,10})\b")
 
 
@@ -107,6 +116,7 @@ def add_unnamed_paths(
     package_paths = packages.list_package_paths([*own_files, *(path for unit in units for path in unit.files[:1])])
     for path in filter(_WORKING_DIRECTORY.fullmatch, package_paths):
         finder.add(path, path, is_optional=True, is_searched=False)
+    _add_php_settings(finder)
     if not known_programs or len(units) > 1:
         _add_surroundings(finder, units, first_paths, package_paths)
     for pid in sorted(pids):
@@ -120,7 +130,9 @@ def add_unnamed_paths(
     directories = [path for path in finder.paths if trees.is_tree(path, skipped_paths)]
     for directory in directories:
         if finder.paths[directory].depth == 0 or directory in code_directories:
-            _add_quoted_paths(finder, directory, skipped_paths)
+            _add_quoted_paths(finder, islice(_list_sources(directory, skipped_paths), _SEARCHED_SOURCES_MAX))
+    for directory in _outermost(directories):  # The pages of a web server may quote any path, so only scripts count.
+        _add_quoted_paths(finder, list_scripts(directory, skipped_paths))
     return _outermost(directories)
 
 
@@ -204,9 +216,28 @@ def _add_neighbours(finder: ServicePathFinder, directory: str) -> None:
             finder.add(path, directory, is_optional=True)
 
 
-def _add_quoted_paths(finder: ServicePathFinder, directory: str, skipped_paths: Collection[str]) -> None:
+def _add_php_settings(finder: ServicePathFinder) -> None:
+    """Add the settings and enabled extensions of each PHP that the service runs or loads. It starts without any of them."""
+    for program in [path for path in finder.paths if "php" in os.path.basename(path) and is_program(path)]:
+        if not (match := _PHP_PROGRAM.fullmatch(os.path.basename(os.path.realpath(program)))):
+            continue
+        for places in _PHP_PLACES:
+            file, directory = (place.format(version=match[2], server=_PHP_SERVERS[match[1]]) for place in places)
+            if os.path.isdir(directory):
+                finder.patterns[pattern := f"{directory}/*.ini"] = None
+                for path in (file, *list_matches(pattern)):
+                    finder.add(path, program, is_optional=True)
+
+
+def list_scripts(directory: str, skipped_paths: Collection[str]) -> Iterator[str]:
+    """Return the first scripts of a tree that no package has installed, without those of its libraries."""
+    sources = () if is_below(directory, ("/usr/share", "/usr/lib")) else _list_sources(directory, skipped_paths)
+    return islice((path for path in sources if path.endswith(_SCRIPT_SUFFIXES)), _SEARCHED_SOURCES_MAX)
+
+
+def _add_quoted_paths(finder: ServicePathFinder, sources: Iterable[str]) -> None:
     """Add the files in /etc that the service's own code names. Those of its libraries do not count."""
-    for source in islice(_list_sources(directory, skipped_paths), _SEARCHED_SOURCES_MAX):
+    for source in sources:
         for path in _QUOTED_CONFIGURATION.findall(configuration_text(source) or ""):
             if os.path.exists(path):
                 finder.add(os.path.normpath(path), source, is_optional=True)

@@ -24,7 +24,7 @@ _NO_TREE = re.compile(
     r"|/usr(?!/local/|/share/|/lib/cgi-bin)(?:/.*)?|/usr/share/(?:doc|man|locale|zoneinfo)(?:/.*)?"
     r"|/usr/local/[^/]+|/home(?:/[^/]+)?|/(?:opt|srv|mnt|media|root)?"
 )
-_DATA_DIRECTORIES = frozenset(
+DATA_DIRECTORIES = frozenset(
     "__pycache__ .git .cache cache tmp temp log logs run sessions uploads spool backup backups lost+found".split()
 )
 _DATA_SUFFIXES = (".pyc", ".db", ".sqlite", ".sqlite3", "-wal", "-shm", "-journal", ".tmp", ".out")
@@ -98,7 +98,7 @@ def list_files(directory: str, skipped_paths: Collection[str]) -> Iterator[str]:
 
 
 def _holds_data(directory: os.DirEntry[str]) -> bool:
-    if directory.name in _DATA_DIRECTORIES:  # A Python package may have such a name too.
+    if directory.name in DATA_DIRECTORIES:  # A Python package may have such a name too.
         return not os.path.exists(os.path.join(directory, "__init__.py"))
     return is_database(directory.path)
 
