@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from quorate.diagnosis.doctor import examine_cluster
 from quorate.diagnosis.doctor.failover_verdict import FailoverVerdict
-from quorate.diagnosis.doctor.verdict_sentences import arrange_verdict
+from quorate.diagnosis.doctor.verdict_sentences import VerdictParagraph, arrange_verdict
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.masking.masks import mask_commands
 from quorate.model.state.failover_verdict import FailoverAnswer
@@ -26,6 +26,8 @@ from . import text
 from .check import ReadinessCheckResult
 from .for_doctor import with_comparison_result, with_node_comparison
 from .verdict import judge_and_publish
+
+_REASONS_MAX = 5  # per line
 
 
 def judge_checked_services(
@@ -49,12 +51,19 @@ def exit_code(result: ReadinessCheckResult, failover: FailoverVerdict) -> int:
 
 def format_check(result: ReadinessCheckResult, failover: FailoverVerdict) -> list[str]:
     *lines, _ = text.format_check(result)
+    services_by_answer: dict[str, list[str]] = {}
     for paragraph in arrange_verdict(failover):
-        line = f"{'FAILOVER':<13} {', '.join(paragraph.services)}: {format_heading(paragraph)}"
-        if paragraph.gaps and paragraph.answer is not FailoverAnswer.READY:
-            line += f". {mask_commands(in_words(paragraph.gaps[0].finding.problem))}"
-        lines.append(line)
+        services_by_answer.setdefault(_format_answer(paragraph), []).extend(paragraph.services)
+    lines += (f"{'FAILOVER':<13} {', '.join(names)}: {answer}" for answer, names in services_by_answer.items())
     return [*lines, _format_summary(result, failover)]
+
+
+def _format_answer(paragraph: VerdictParagraph) -> str:
+    gaps = () if paragraph.answer is FailoverAnswer.READY else paragraph.gaps
+    reasons = [mask_commands(in_words(gap.finding.problem)) for gap in gaps[:_REASONS_MAX]]
+    if len(gaps) > _REASONS_MAX:
+        reasons.append(f"`quorate doctor --json` has {len(gaps) - _REASONS_MAX} more")
+    return ". ".join((format_heading(paragraph), *reasons))
 
 
 def format_json(result: ReadinessCheckResult, failover: FailoverVerdict) -> str:

@@ -26,6 +26,8 @@ from .surroundings import SURROUNDING_COMPARISONS
 EXPIRY_WARNING_SECONDS = 21 * 86_400
 _WILDCARD_ADDRESSES = ("0.0.0.0", "*", "::", "")
 _ACCEPT_POLICY = "policy accept;"  # ends the header of an nftables chain that blocks nothing by default
+_DROP_POLICY = "policy drop;"
+_QUOTED_RULES_MAX = 5
 _NO_LOGIN_SHELLS = ("nologin", "false")
 
 
@@ -218,7 +220,13 @@ def _check_confinement_and_firewall(comparison: ComparedService) -> Problems:
         node, reference, owners = comparison.node, comparison.reference, comparison.address_owners
         extra_rule = first_unmatched_rule(node, own_rules, reference, reference_rules, owners)
         missing_rule = first_unmatched_rule(reference, reference_rules, node, own_rules, owners)
-        if extra_rule or missing_rule:
+        if extra_rule.endswith(_DROP_POLICY) and not any(rule.endswith(_DROP_POLICY) for rule in reference_rules):
+            port_rules = tuple(f"`{rule}`" for rule in own_rules if "dport " in rule and rule.endswith(" accept"))
+            code = (
+                "readiness.firewall-opens" if 0 < len(port_rules) <= _QUOTED_RULES_MAX else "readiness.firewall-drops"
+            )
+            yield "warning", say(code, rules=port_rules[:_QUOTED_RULES_MAX], reference=reference)
+        elif extra_rule or missing_rule:
             code = "drill.firewall-has" if extra_rule else "drill.firewall-lacks"
             yield "warning", say(code, rule=extra_rule or missing_rule, reference=comparison.reference)
 

@@ -192,11 +192,11 @@ class _Judge:
         nodes = {*takeover.target_nodes, *(node for _, node in takeover.failed_starts)}
         accepted_codes = self._facts.settings.accepted_findings
         for problem in self._facts.readiness_problems:
-            is_needed = any(name.partition(":")[0] in needed_ids for name in problem.services)
+            names = tuple(name for name in problem.services if name.partition(":")[0] in needed_ids)
             is_relevant = problem.localized_message.code not in (*OVERLAP_PROBLEM_CODES, *_FUTURE_PROBLEM_CODES)
-            if problem.node not in nodes or not is_needed or not is_relevant:
+            if problem.node not in nodes or not names or not is_relevant:
                 continue
-            finding = readiness_finding(problem)
+            finding = readiness_finding(msgspec.structs.replace(problem, services=names))
             if problem.severity == "error" and takeover.obstacle is Obstacle.FAILED_START:
                 yield Gap(Effect.BLOCKS, finding)
             elif problem.severity == "error" or (takeover.obstacle is None and finding.code not in accepted_codes):

@@ -77,11 +77,16 @@ def _list_outside_mounts(request: Look) -> Iterator[MountEntry]:
     real_disks = [*request.disks, *(os.path.realpath(disk) for disk in request.disks if disk not in entries)]
     for directory, entry in entries.items():
         is_storage = _LOCAL_TYPES.fullmatch(entry.fstype) or _REMOTE_TYPES.fullmatch(entry.fstype)
-        is_storage = is_storage or entry._replace(directory="/") == entries.get("/")  # bound from a root of any type
+        is_storage = is_storage or ("/" in entries and _file_system_of(entry) == _file_system_of(entries["/"]))
         is_managed = entry.source in cluster_sources or (entry.fstype == "zfs" and "ZFS" in request.cluster_agents)
         if is_storage and not is_managed and directory != "/":
             if not is_below(directory, (*_SYSTEM_DIRECTORIES, *real_disks)):
                 yield entry
+
+
+def _file_system_of(entry: MountEntry) -> tuple[str, ...]:
+    """Return what all mounts of one file system have in common, also of one without a device, such as an overlay."""
+    return entry.source, entry.fstype, *(option for option in entry.options.split(",") if "=" in option)
 
 
 def _content_state(directory: str) -> str:

@@ -144,6 +144,8 @@ def input_chain(rule: str, name: str = "input") -> str:
         (input_chain("ip saddr 10.0.0.2 accept"), input_chain("ip saddr 10.8.0.1 accept"), ["drill.firewall-has"]),
         ("", input_chain("tcp dport 22 ip saddr @addr-set-sshd reject", "f2b-chain"), []),
         (input_chain("tcp dport 22 counter packets 1 bytes 2 jump f2b-sshd"), "", []),
+        ("", input_chain("tcp dport 53 accept").replace("policy accept", "policy drop"), ["readiness.firewall-opens"]),
+        ("", input_chain("iif lo accept").replace("policy accept", "policy drop"), ["readiness.firewall-drops"]),
         ("", input_chain("log", "f2b-chain") + input_chain("tcp dport 443 drop"), ["drill.firewall-has"]),
     ],
 )

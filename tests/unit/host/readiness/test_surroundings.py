@@ -135,6 +135,11 @@ def mounted(directory: str, fstype: str = "ext4") -> Files:
     [
         (mounted("srv/ftp/files"), {"srv/ftp/files/prices": None}, "srv/ftp/files"),
         (mounted("home/partner"), {"etc/fstab": "/dev/b @/home/partner ext4 defaults\n"}, "home/partner"),
+        (
+            {"proc/mounts": "o / overlay ro,lowerdir=/a\no @/srv/ftp/files overlay rw,lowerdir=/a\n"},
+            {"srv/ftp/files/prices": None},
+            "srv/ftp/files",
+        ),
         (mounted("srv", "nfs4"), {}, "srv"),
         (mounted("srv/ftp/files"), mounted("srv/ftp/files", "xfs"), ""),
         (mounted("srv/ftp/files"), {}, ""),  # It has the files on another partition.

@@ -57,6 +57,8 @@ SENTENCES: Mapping[str, str] = {
     "older-password": "{names:several} 的密码在 {reference} 上的修改时间比本节点晚：请用 `chpasswd -e` 复制其哈希值",
     "other-salt": "{names:several} 的密码可能与 {reference} 上的不同，因为盐值不同的哈希值无法比较：请用 `chpasswd -e` 复制哈希值",
     "too-many-logins": "可以登录的账户超过 {most} 个，其余的未作比较",
+    "firewall-drops": "防火墙会丢弃没有规则接受的所有数据包，与 {reference} 的不同：请查看 `nft list ruleset`",
+    "firewall-opens": "防火墙会丢弃没有规则接受的所有数据包，与 {reference} 的不同：请确认 {rules:row} 包含服务的 TCP 和 UDP 端口",
     "push-files": "要使服务的文件保持一致，请在其元属性 `files` 中列出它们，并运行 `quorate service push NAME`",
     "coverage": "{parts:listed}",
     "no-coverage": "无",

@@ -64,6 +64,11 @@ SENTENCES: Mapping[str, str] = {
         "be compared: copy the hash with `chpasswd -e`"
     ),
     "too-many-logins": "more than {most} accounts can log in, and the others were not compared",
+    "firewall-drops": "the firewall drops all that no rule accepts, unlike that of {reference}: see `nft list ruleset`",
+    "firewall-opens": (
+        "the firewall drops all that no rule accepts, unlike that of {reference}: check that the service's TCP and UDP "
+        "ports are among {rules:row}"
+    ),
     "push-files": "to keep a service's files equal, name them in its meta attribute `files`, and run `quorate service push NAME`",
     "coverage": "{parts:listed}",
     "no-coverage": "nothing",
