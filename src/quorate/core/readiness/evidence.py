@@ -19,6 +19,7 @@ _ONE_SIDED_KINDS = frozenset(
     damaged unfinished library made secret mounted unreadable-disk in-fstab nfs-init-script account-ended at-boot room
     unloadable needed-unit forbidden-path stale-map unwritable unread cannot-bind names-address serves taken activates
     guarded-socket from package alternative on-disk local-group leads-to-disk link optional lines tree-files
+    journal older-map map-entries unsalted
     content key certificate certificate-from certificate-for certificate-key confined disk-kind mount-point
     resolver needs-shell unlisted-shell
     """.split()
@@ -37,8 +38,10 @@ _ALWAYS_REPORTED_KINDS = ("digest", "unit-files")  # A node of release 0.5.0 has
 # release 0.5.0 has a kind of its own, or else that answer would say that the thing is absent.
 TREE_QUESTION, PATTERN_QUESTION, UNIT_QUESTION = "about-tree", "about-pattern", "about-unit"
 LISTENER_QUESTION, MOUNT_QUESTION, LOGIN_QUESTION = "about-listener", "about-mount", "about-login"
+WRITABLE_QUESTION = "about-writable"
 _QUESTION_BY_KIND: Mapping[str, str] = {
     **{kind: kind for kind in ("path", "user", "group", "host", "locale")},
+    "writable": WRITABLE_QUESTION,
     "tree": TREE_QUESTION,
     "pattern": PATTERN_QUESTION,
     "unit": UNIT_QUESTION,

@@ -29,7 +29,7 @@ from quorate.base.nfs_init_script import NFS_INIT_SCRIPT, would_use_init_script
 from quorate.base.optional_files import read_text_or_empty
 from quorate.base.unit_guards import GuardFiles
 from quorate.core.readiness import PEER_KIND
-from quorate.core.readiness.evidence import PATTERN_QUESTION, TREE_QUESTION, UNIT_QUESTION
+from quorate.core.readiness.evidence import PATTERN_QUESTION, TREE_QUESTION, UNIT_QUESTION, WRITABLE_QUESTION
 from quorate.core.readiness.runtime_paths import is_temporary_directory
 from quorate.model.agents.packaged_units import mount_unit_directory
 from quorate.model.agents.programs import is_valid_name, unit_name
@@ -58,6 +58,7 @@ from .surroundings import SURROUNDING_QUESTIONS, Surroundings, follow_pam
 from .trees import tree_facts
 from .units import Unit, query_units
 from .unmounts import UnmountBegun, watch_for_unmounts
+from .written_paths import writable_fact, written_path_facts
 
 _PROGRAMS_MAX = 40
 _REQUIRED_BINARY = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
@@ -127,6 +128,9 @@ def _requested_facts(
             continue
         if kind == TREE_QUESTION:
             yield from tree_facts(name, digester, (*disks, *links), with_files=True)
+            continue
+        if kind == WRITABLE_QUESTION:
+            yield writable_fact(name, (*disks, *links))
             continue
         if kind == PATTERN_QUESTION:
             yield pattern_fact(name, digester)
@@ -245,6 +249,8 @@ def _inspect_service(
     for directory in trees:
         if directory in path_finder.paths:
             yield from tree_facts(directory, digester, skipped_paths)
+    if candidate.is_active:
+        yield from written_path_facts((user, *permissions.process_users(pids)), path_finder.paths, trees, skipped_paths)
     file_facts = [result for result in file_results if isinstance(result, ReadinessFact)]
     yield from machine.space_facts(machine.directories_written_by_service(file_facts))
     yield from _account_facts(request, candidate, units, pids, path_finder, file_facts)

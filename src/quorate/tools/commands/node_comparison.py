@@ -80,6 +80,9 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
         parts = [say(f"readiness.count-{topic}", count=count) for topic, count in counts.items() if count]
         if any("network" in item.items or "system" in item.items for item in comparisons):
             parts.append(say("readiness.settings"))
+        if parts and (data := _local_data(comparisons)):
+            paths = tuple(sorted({path for service_paths in data.values() for path in service_paths}))
+            return say("readiness.coverage-without-data", parts=tuple(parts), names=tuple(data), paths=paths)
         return say("readiness.coverage", parts=tuple(parts)) if parts else say("readiness.no-coverage")
 
     @property
@@ -99,6 +102,16 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
             for problem in self.problems
             if primitive_ids & {*problem.services} and (node is None or problem.node == node)
         )
+
+
+def _local_data(comparisons: Collection[Comparison]) -> dict[str, set[str]]:
+    """Return each primitive's directories of state on the nodes' own disks, whose content cannot be compared."""
+    directories: dict[str, set[str]] = {}
+    for comparison in comparisons:
+        for path in comparison.items.get("data", ()):
+            if path.startswith(("/var/lib/", "/var/spool/")):
+                directories.setdefault(comparison.service, set()).add("/".join(path.split("/")[:4]))
+    return directories
 
 
 def compare_nodes(

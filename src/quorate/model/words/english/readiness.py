@@ -69,6 +69,14 @@ SENTENCES: Mapping[str, str] = {
         "the firewall drops all that no rule accepts, unlike that of {reference}: check that the service's TCP and UDP "
         "ports are among {rules:row}"
     ),
+    "older-map": "{name} is older than {by}: run `postmap` or `postalias` on that file",
+    "left-journal": "{path} has the journal {name}, and has none on {reference}: the service may apply old changes, or refuse the file",
+    "lost-write": "the user {user} cannot write {path}, but can on {reference}: compare its owner and mode",
+    "other-hashes": (
+        "{path} differs from the copy on {reference} only in salted hashes{where}, so the passwords may or may not be "
+        "the same: copy the file to be sure"
+    ),
+    "coverage-without-data": "{parts:listed}, but not the local data of {names:listed} in {paths:listed}",
     "push-files": "to keep a service's files equal, name them in its meta attribute `files`, and run `quorate service push NAME`",
     "coverage": "{parts:listed}",
     "no-coverage": "nothing",
