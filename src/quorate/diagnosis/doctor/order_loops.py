@@ -7,8 +7,7 @@ from collections.abc import Iterator
 import msgspec
 
 from quorate.core.scheduler import Cluster
-from quorate.core.scheduler.constraints import Constraints
-from quorate.core.scheduler.constraints.loops import list_entangled
+from quorate.core.scheduler.constraints import Constraints, list_entangled
 from quorate.diagnosis.prediction import (
     CibChanges,
     Event,

@@ -13,19 +13,20 @@ from .results import OrderLoop
 
 if TYPE_CHECKING:
     from quorate.core.scheduler.pipeline import Schedule
-    from quorate.core.scheduler.steps.terms import Step
 
 
 def find_plan_loops(schedule: Schedule) -> tuple[OrderLoop, ...]:
     """Return the loops of a plan. The stops and the starts that the same constraints tie up count as one."""
     if all(message.code != "plan-cycle" for message in schedule.messages):
         return ()
-    loops = (_describe(schedule, cycle) for cycle in find_cycles(schedule.plan.inputs))
+    loops = (
+        _describe(schedule, {(rsc, step.task) for step in cycle for rsc in _lineage(step.resource)})
+        for cycle in find_cycles(schedule.plan.inputs)
+    )
     return tuple({(loop.services, loop.constraints): loop for loop in loops if loop.constraints}.values())
 
 
-def _describe(schedule: Schedule, cycle: Collection[Step]) -> OrderLoop:
-    tasks = {(rsc, step.task) for step in cycle for rsc in _lineage(step.resource)}
+def _describe(schedule: Schedule, tasks: Collection[tuple[Resource, str]]) -> OrderLoop:
     resources = {rsc for rsc, _ in tasks}
     orders = schedule.constraints.orders
     ids = {order.id for order in orders if (order.then, order.then_task) in tasks and resources & {*order.firsts}}

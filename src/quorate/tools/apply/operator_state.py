@@ -7,7 +7,6 @@ configuration. It changes only the operator state that the document mentions.
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Iterator
 
 from lxml import etree
@@ -135,21 +134,6 @@ def describe_active_state(cib: Cib) -> list[str]:
         )
         descriptions += [f"{node}: {pair.get('name')}={pair.get('value')} until it reboots" for pair in active_pairs]
     return descriptions
-
-
-def cib_without_maintenance(cib: Cib) -> Element | None:
-    """Return a copy of the CIB in which all maintenance has ended and everything is managed. Return None if there is
-    nothing to change.
-    """
-    root = copy.deepcopy(cib.root)
-    pairs = [
-        pair
-        for pair in root.iter("nvpair")
-        if pair.get("name") in ("maintenance", "maintenance-mode", "is-managed") and _is_active(pair)
-    ]
-    for pair in pairs:
-        pair.set("value", "true" if pair.get("name") == "is-managed" else "false")
-    return root if pairs else None
 
 
 def _operator_state_pairs(item: ConfigObject) -> Iterator[Element]:

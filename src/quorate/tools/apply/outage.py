@@ -25,11 +25,11 @@ from quorate.diagnosis.prediction import (
     predict_with_transitions,
 )
 from quorate.model.cib import Cib
+from quorate.model.cib.ended_maintenance import cib_without_maintenance
 from quorate.model.masking.masks import SecretMasker
 from quorate.model.words import in_words
 
 from ..simulate.summary import fencing_messages, resource_changes
-from .operator_state import cib_without_maintenance
 
 _SHORTEST_OUTAGE_MS = 100  # so that no interruption is rounded to 0 s
 

@@ -13,7 +13,6 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
-from quorate.core.access.visible import RESOURCE_TAGS
 from quorate.core.scheduler import Cluster
 from quorate.core.scheduler.cluster import Resource, ResourceVariant, Role
 from quorate.model.cib import Cib, parse_fragment
@@ -27,6 +26,7 @@ from ..backends import Backend
 from ..failure import CommandFailed, Exit, NotFound
 from ..monitor.resources import active_nodes_of, display_id
 from ..monitor.status import constrained_resources, location_scores
+from .resources import RESOURCE_TAGS
 
 
 class NodePreference(msgspec.Struct, frozen=True, kw_only=True):

@@ -26,17 +26,14 @@ from quorate.diagnosis.prediction import (
 )
 from quorate.diagnosis.prediction.text import format_failure
 from quorate.model.cib import Cib
+from quorate.model.cib.ended_maintenance import cib_without_maintenance
 from quorate.model.sentences import LocalizedText, Sentence, say
 
-from ..apply.operator_state import cib_without_maintenance
 from .switchover_check import list_exclusions
 
 LOOP_CODES = ("verdict.new-loop", "verdict.new-stop-loop")  # Nobody means to commit these.
 # See `_estimate_effort`. At this effort, a commit takes about a third of a second longer.
 EFFORT_MAX = 2000
-_WITHOUT_EFFECT = etree.XPath(
-    "alerts | acls | resources//primitive[not(@class='stonith' or @template)]/instance_attributes"
-)
 
 
 def find_lost_failovers(current: LiveState, target: Cib) -> list[Sentence]:
@@ -80,8 +77,15 @@ def _serialize_essentials(cib: Cib, old_ids: Container[str | None]) -> bytes:
         for top in configuration.iterfind("resources/*")
         if not any(part.get("id") in old_ids or part.tag == "utilization" for part in top.iter("*"))
     ]
-    for element in (*_WITHOUT_EFFECT(configuration), *new_services):
-        element.getparent().remove(element)
+    parameters = (
+        element
+        for primitive in configuration.iterfind("resources//primitive")
+        if primitive.get("class") != "stonith" and not primitive.get("template")
+        for element in primitive.iterchildren("instance_attributes")
+    )
+    for element in [*configuration.iterchildren("alerts", "acls"), *parameters, *new_services]:
+        element.tag = "without-effect"
+    etree.strip_elements(configuration, "without-effect")
     return b"".join(etree.tostring(configuration).split())
 
 

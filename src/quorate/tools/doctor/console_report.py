@@ -33,7 +33,7 @@ def build_report(
         uninspected=tuple(map(mask_secrets, gathered.uninspected)),
         unmeasured=(*map(mask_secrets, gathered.unchecked), *format_unmeasured(gathered.unmeasured)),
         failover=tuple(map(_reported_failover, arrange_verdict(failover))),
-        coverage=failover.coverage and _translate(say("verdict.coverage", what=failover.coverage)),
+        coverage=_translate(say("verdict.coverage", what=failover.coverage)) if failover.coverage else None,
         is_unprotected=failover.is_unprotected,
     )
 

@@ -11,7 +11,7 @@ from .defence import find_refused
 from .health import list_health_locations
 from .inheritance import index_colocations
 from .locations import list_implied_locations, read_locations
-from .loops import find_loops
+from .loops import find_loops, list_entangled
 from .orders import Order, read_orders
 from .references import ConstraintReader
 from .service_files import list_file_bans
@@ -24,6 +24,7 @@ __all__ = [
     "Location",
     "Order",
     "TicketConstraint",
+    "list_entangled",
     "list_ticket_losses",
     "read_constraints",
 ]
