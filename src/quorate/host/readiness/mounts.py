@@ -76,7 +76,7 @@ def _list_outside_mounts(request: Look) -> Iterator[MountEntry]:
     cluster_sources -= {entry.source for entry in entries.values() if entry.directory == "/"}
     real_disks = [*request.disks, *(os.path.realpath(disk) for disk in request.disks if disk not in entries)]
     for directory, entry in entries.items():
-        is_storage = _LOCAL_TYPES.fullmatch(entry.fstype) or _REMOTE_TYPES.fullmatch(entry.fstype)
+        is_storage = bool(_LOCAL_TYPES.fullmatch(entry.fstype) or _REMOTE_TYPES.fullmatch(entry.fstype))
         is_storage = is_storage or ("/" in entries and _file_system_of(entry) == _file_system_of(entries["/"]))
         is_managed = entry.source in cluster_sources or (entry.fstype == "zfs" and "ZFS" in request.cluster_agents)
         if is_storage and not is_managed and directory != "/":
