@@ -33,7 +33,7 @@ FILES_BY_REASON = {
         tools/shell/removal.py
         tools/shell/structure.py storage/commands/renaming.py
         console/reading/inherited.py migration/keepalived/director.py model/cib/options.py
-        model/cib/initial_stickiness.py
+        model/cib/initial_stickiness.py model/cib/ended_maintenance.py tools/commands/failover_check.py
     """,
     "shows, masks or checks what is written": """
         cli/import_.py console/reading/definitions.py core/access/changes.py core/scheduler/configuration/checks.py

@@ -124,7 +124,7 @@ def _written_directories(uid: int, tree: str, skipped_paths: Collection[str]) ->
 
 def _own_entries(uid: int, directory: str, skipped_paths: Collection[str]) -> list[str]:
     """Return the files and directories that a user has directly in a directory of state."""
-    paths = []
+    paths: list[str] = []
     for entry in _list_entries(directory, SEARCHED_ENTRIES_MAX):
         with contextlib.suppress(FileNotFoundError):
             if entry.path in skipped_paths or entry.is_symlink() or not (entry.is_dir() or entry.is_file()):
