@@ -392,6 +392,10 @@ _DENIALS = (
 # Valid inputs, in which the fuzzer replaces a few words.
 SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "arbiter_servers.lock_service.config:_parse_address": ("127.0.0.1", "::1"),
+    "host.readiness.local_services:parse_sockets": (
+        'tcp LISTEN 0 128 127.0.0.1:8891 0.0.0.0:* users:(("milter",pid=7,fd=3))',
+        'u_str LISTEN 0 128 /run/php/fpm.sock 4711 * 0 users:(("php-fpm",pid=9,fd=8))',
+    ),
     "model.state.addresses:parse_memories": ('{"format": 1, "addresses": {"192.0.2.1": {"was_served": true}}}',),
     "console.metrics.pacemaker:_parse_timestamp": ("Sat Nov 21 11:59:11 2026",),
     "console.pages.outage:_parse_action": ("crm resource cleanup db", "crm resource ban db a", "crm node online a"),

@@ -57,7 +57,7 @@ class PamStack:
                 self.texts[path] = re.sub(r"#.*", "", text).replace("\\\n", " ")
                 pending_paths += (str(ETC / "pam.d" / name) for name in _INCLUDE.findall(self.texts[path]))
         self.rules = [
-            PamRule(path, phase, module, dict(re.findall(r"(\w+)=(\S+)", rest)), bool(dash) or control == "optional")
+            PamRule(path, phase, module, dict(re.findall(r"\b(\w+)=(\S+)", rest)), bool(dash) or control == "optional")
             for path, text in self.texts.items()
             for dash, phase, control, module, rest in _RULE.findall(text)
             if module.endswith(".so")

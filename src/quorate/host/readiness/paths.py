@@ -54,7 +54,7 @@ _LOG_SUFFIXES = (".log", ".err")
 # The copies that editors, administrators and package managers leave beside a configuration file.
 _UNUSED_NAME = re.compile(
     r"(?:~|\.(?:bak|backup|old|orig|save|sw[op]|(?:dpkg|ucf)-[a-z]+|rpm(?:new|orig|save)|disabled|off|example|sample|md)"
-    r"|\.(?:conf|cnf|cfg|cf|ini)[._-](?:bak|old|orig|\d)[\w.-]*|(?:^|/)README[^/]*|\.d/[^/]*\.txt)$"
+    r"|\.(?:conf|cnf|cfg|cf|ini)[._-](?:bak|old|orig|\d)[\w.-]{0,64}|(?:^|/)README[^/]*|\.d/[^/]*\.txt)$"
 )
 # Relative names in a service's other files begin at such a directory.
 _BASE_DIRECTIVE = re.compile(r"""^\s*(?:crt-base|ca-base|directory|ServerRoot)\s+["']?(/[^\s"';]+)""", re.MULTILINE)

@@ -54,10 +54,10 @@ async def query_command(unit: SystemdUnit) -> UnitCommand:
     """Raises LocalizedError or SystemdError."""
     await unit.query_state()
     keys = ("ExecStart", "User", "Environment", "EnvironmentFiles")
-    return parse_command({key: await unit.query_property(SERVICE_INTERFACE, key) for key in keys})
+    return resolve_command({key: await unit.query_property(SERVICE_INTERFACE, key) for key in keys})
 
 
-def parse_command(properties: Mapping[str, Any]) -> UnitCommand:
+def resolve_command(properties: Mapping[str, Any]) -> UnitCommand:
     """Return the command that a service's properties describe. Raises LocalizedError."""
     starts, user = properties.get("ExecStart", ()), properties.get("User", "")
     environment = dict(assignment.partition("=")[::2] for assignment in properties.get("Environment", ()))

@@ -22,7 +22,7 @@ from quorate.model.readiness import ReadinessFact
 from quorate.model.sentences import say
 from quorate.model.words import LocalizedError
 
-from .unit_commands import UnitCommand, expand_arguments, parse_command
+from .unit_commands import UnitCommand, expand_arguments, resolve_command
 
 UNITS_MAX = 50  # per resource
 _CLUSTER_DROP_INS = (OVERRIDE_NAME, PACEMAKER_OVERRIDE_NAME, DROP_IN_NAME)
@@ -62,7 +62,7 @@ class Unit(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def command(self) -> UnitCommand:
         """Raises LocalizedError."""
-        return parse_command(self.properties)
+        return resolve_command(self.properties)
 
     @property
     def files(self) -> tuple[str, ...]:

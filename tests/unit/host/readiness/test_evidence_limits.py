@@ -96,11 +96,11 @@ def test_a_file_is_read_only_as_far_as_its_size() -> None:
 def test_an_environment_file_must_be_a_small_regular_file(tmp_path: Path) -> None:
     (tmp_path / "large").write_text("A=1\n" * paths.FILE_BYTES_MAX)
     with pytest.raises(LocalizedError):
-        unit_commands.parse_command({"EnvironmentFiles": [(f"{tmp_path}/large", False)]})
+        unit_commands.resolve_command({"EnvironmentFiles": [(f"{tmp_path}/large", False)]})
     os.mkfifo(tmp_path / "pipe")
     with pytest.raises(LocalizedError):
-        unit_commands.parse_command({"EnvironmentFiles": [(f"{tmp_path}/pipe", False)]})
-    assert not unit_commands.parse_command({"EnvironmentFiles": [(os.devnull, False)]}).environment
+        unit_commands.resolve_command({"EnvironmentFiles": [(f"{tmp_path}/pipe", False)]})
+    assert not unit_commands.resolve_command({"EnvironmentFiles": [(os.devnull, False)]}).environment
 
 
 def as_release_0_5(answer: Readiness, unit_state: str) -> Readiness:
