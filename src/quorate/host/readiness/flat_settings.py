@@ -9,7 +9,9 @@ import os
 import re
 from collections.abc import Mapping
 
-_SETTING = re.compile(r"(?!include)([\w.-]+)=")
+# The syntax does not show whether a setting applies to those after it, so only these programs' files are sorted.
+_UNORDERED_FILE = re.compile(r".*/(?:vsftpd|postgresql|dnsmasq|pdns|powerdns)\b.*\.conf|.*\.properties")
+_SETTING = re.compile(r"(?!include|conf-(?:file|dir|script))([\w.-]+)=", re.IGNORECASE)
 _OWN_NAME = re.compile(r"\$[{(]?my(?:hostname|domain)\b")
 _Setting = tuple[str, dict[int, str]]  # its name, and its lines by their number
 
@@ -17,16 +19,23 @@ _Setting = tuple[str, dict[int, str]]  # its name, and its lines by their number
 def in_fixed_order(path: str, lines: dict[int, str]) -> dict[int, str]:
     """Return the significant lines of a file, sorted by setting if it has only settings that are independent."""
     is_postfix = os.path.basename(path) == "main.cf"  # Its variables are expanded only when they are used.
-    if not is_postfix and not path.endswith((".conf", ".properties")):
+    if not is_postfix and not _UNORDERED_FILE.fullmatch(path):
         return lines
     if (settings := _split_settings(lines)) is None:
         return lines
     if is_postfix:
         settings = _without_greeting_name(settings)
-    elif len(dict(settings)) < len(settings) or any("$" in line for line in lines.values()):
+    elif not _are_independent(settings):
         return lines
     settings.sort(key=lambda setting: setting[0])
     return {number: line for _, setting_lines in settings for number, line in setting_lines.items()}
+
+
+def _are_independent(settings: list[_Setting]) -> bool:
+    """Return False if a setting is repeated, uses a variable, or goes on in a line that only looks like another."""
+    lines = (line for _, setting_lines in settings for line in setting_lines.values())
+    is_repeated = len({name.lower() for name, _ in settings}) < len(settings)
+    return not is_repeated and not any("$" in line or line.endswith("\\") for line in lines)
 
 
 def _split_settings(lines: Mapping[int, str]) -> list[_Setting] | None:

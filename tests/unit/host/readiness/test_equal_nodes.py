@@ -58,7 +58,8 @@ def test_no_process_brings_a_private_copy_in() -> None:
         ("main.cf", "b = $a\n  more\na = 1\n", "a = 1\nb = $a\n  more\n"),
         ("main.cf", "myhostname = n1.example\na = 1\n", "a = 1\nmyhostname = n2.example\n"),
         ("main.cf", f"{ROUTES}myhostname = mail.example\n", f"{ROUTES}myhostname = n2.example\n"),
-        ("ftp.conf", "a=1\nb=2\n", "b=2\na=1\n"),
+        ("vsftpd.conf", "a=1\nb=2\n", "b=2\na=1\n"),
+        ("app.properties", "a=1\nb=2\n", "b=2\na=1\n"),
     ],
 )
 def test_equal_settings(tmp_path: Path, name: str, on_active: str, on_standby: str) -> None:
@@ -72,9 +73,14 @@ def test_equal_settings(tmp_path: Path, name: str, on_active: str, on_standby: s
         ("main.cf", "a = 1\na = 2\n", "a = 2\na = 1\n", 1),
         ("main.cf", "myhostname = mail.example\n", "myhostname = n2.example\n", 1),
         ("main.cf", f"{ROUTES}a = $mydomain\nmyhostname = a.b\n", f"{ROUTES}a = $mydomain\nmyhostname = c.d\n", 5),
-        ("app.conf", "[x]\na=1\n[y]\nb=2\n", "[x]\nb=2\n[y]\na=1\n", 2),
-        ("app.conf", "include=x\na=1\n", "a=1\ninclude=x\n", 1),
-        ("app.conf", "a=1\nb=$a\n", "b=$a\na=1\n", 1),
+        ("vsftpd.conf", "[x]\na=1\n[y]\nb=2\n", "[x]\nb=2\n[y]\na=1\n", 2),
+        ("vsftpd.conf", "include=x\na=1\n", "a=1\ninclude=x\n", 1),
+        ("vsftpd.conf", "a=1\nb=$a\n", "b=$a\na=1\n", 1),
+        ("app.conf", "tls=on\nlistener=443\n", "listener=443\ntls=on\n", 1),
+        ("dnsmasq.conf", "conf-file=x\nport=1\n", "port=1\nconf-file=x\n", 1),
+        ("postgresql.conf", "Include='x'\nport=1\n", "port=1\nInclude='x'\n", 1),
+        ("postgresql.conf", "Port=1\nport=2\n", "port=2\nPort=1\n", 1),
+        ("app.properties", "a=1,\\\nb=2\nc=3\n", "a=1,\\\nc=3\nb=2\n", 2),
     ],
 )
 def test_different_settings(tmp_path: Path, name: str, on_active: str, on_standby: str, line: int) -> None:
