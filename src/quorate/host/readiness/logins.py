@@ -28,8 +28,18 @@ ACCOUNTS_MAX = 1000
 _FILES_MAX = 50
 _DAY_SECONDS = 86_400
 _SERVICE_SETTING = re.compile(r"""pam_?service(?:_name)?["\s=]+([\w.-]+)""", re.IGNORECASE)
-# Agents and scripts run these to change the user, which needs no login.
-_TOOLS = ("su", "runuser", "sudo", "login", "passwd", "chpasswd", "chsh", "chfn", "cron", "other")
+# These change the user or run jobs, which needs no login.
+_TOOLS = frozenset("su runuser sudo login passwd chpasswd newusers chsh chfn cron crond atd other".split())
+# These packages install a PAM file, but ask it about their clients only with such a setting.
+_ENABLING_SETTINGS = {
+    "postgresql": r"^[ \t]*(?:host\w*|local)[ \t].*\bpam\b",
+    **dict.fromkeys(("mariadb", "mysql"), r"auth(?:entication)?_pam"),
+    "vsftpd": r"^local_enable=(?:yes|true|1)",
+}
+_SSH_METHOD = re.compile(
+    r"^[ \t]*(password|kbdinteractive|challengeresponse)authentication[ \t=]+(yes|no)", re.MULTILINE
+)
+_SSH_BLOCK = re.compile(r"^[ \t]*(?:match|host)\s", re.MULTILINE)
 _ADMINISTRATORS = ("sudo", "wheel", "admin")  # They often have a different password on each node.
 _RULE = re.compile(r"^[ \t]*(-?)(auth|account|session)\s+(\[[^\]\n]*\]|\w+)\s+(\S+)([^#\n]*)", re.MULTILINE)
 _INCLUDE = re.compile(r"^[ \t]*(?:@include|\w+\s+(?:include|substack))\s+(\S+)", re.MULTILINE)
@@ -43,21 +53,34 @@ class PamRule(NamedTuple):
     module: str
     arguments: Mapping[str, str]
     is_optional: bool
+    is_required: bool
 
 
 class PamStack:
     """The PAM files of a service, with all that they include."""
 
-    def __init__(self, program_names: Iterable[str], texts: Iterable[str]) -> None:
+    def __init__(self, program_names: Iterable[str], texts: Collection[str]) -> None:
         names = [name for text in texts for name in _SERVICE_SETTING.findall(text)]
-        pending_paths = [str(ETC / "pam.d" / name) for name in names or program_names if name not in _TOOLS]
+        names = names or [name for name in program_names if name not in _TOOLS]
+        names = [name for name in names if os.path.isfile(ETC / "pam.d" / name)]
+        used_names = {name for name in names if _is_enabled(name, texts)}
+        self.has_logins = bool(used_names)
+        self._has_only_keys = used_names == {"sshd"} and _refuses_ssh_passwords(texts)
+        pending_paths = [str(ETC / "pam.d" / name) for name in names]
         self.texts: dict[str, str] = {}
         while pending_paths and len(self.texts) < _FILES_MAX:
             if (path := pending_paths.pop(0)) not in self.texts and (text := read_text_file(path)) is not None:
                 self.texts[path] = re.sub(r"#.*", "", text).replace("\\\n", " ")
                 pending_paths += (str(ETC / "pam.d" / name) for name in _INCLUDE.findall(self.texts[path]))
         self.rules = [
-            PamRule(path, phase, module, dict(re.findall(r"\b(\w+)=(\S+)", rest)), bool(dash) or control == "optional")
+            PamRule(
+                path,
+                phase,
+                module,
+                dict(re.findall(r"\b(\w+)=(\S+)", rest)),
+                is_optional=bool(dash) or control == "optional",
+                is_required=control in ("required", "requisite"),
+            )
             for path, text in self.texts.items()
             for dash, phase, control, module, rest in _RULE.findall(text)
             if module.endswith(".so")
@@ -65,6 +88,11 @@ class PamStack:
 
     def uses(self, module: str) -> bool:
         return any(rule.module.endswith(module) and rule.phase != "session" for rule in self.rules)
+
+    @property
+    def checks_local_passwords(self) -> bool:
+        has_rule = any(rule.module.endswith("pam_unix.so") and rule.phase == "auth" for rule in self.rules)
+        return has_rule and not self._has_only_keys
 
     def add_paths(self, finder: ServicePathFinder) -> None:
         """Add its files, its modules and their lists. Of /etc/shells, only the shells of the accounts matter."""
@@ -86,11 +114,27 @@ class PamStack:
         """Return the users that no list of users keeps out."""
         admitted = list(names)
         for rule in self.rules:
-            if rule.module == "pam_listfile.so" and rule.arguments.get("item") == "user":
+            is_binding = rule.is_required and "apply" not in rule.arguments
+            if is_binding and rule.module == "pam_listfile.so" and rule.arguments.get("item") == "user":
                 if (text := read_text_file(rule.arguments.get("file", ""))) is not None:
                     listed_names, is_allowed = set(text.split()), rule.arguments.get("sense") == "allow"
                     admitted = [name for name in admitted if (name in listed_names) == is_allowed]
         return admitted
+
+
+def _is_enabled(name: str, texts: Iterable[str]) -> bool:
+    pattern = _ENABLING_SETTINGS.get(name)
+    return pattern is None or any(re.search(pattern, text, re.IGNORECASE | re.MULTILINE) for text in texts)
+
+
+def _refuses_ssh_passwords(texts: Iterable[str]) -> bool:
+    """Return whether both ways to give a password are off for all clients. Source: sshd_config(5)."""
+    refused_methods: set[str] = set()
+    for text in map(str.lower, texts):
+        if any(answer == "yes" for _, answer in _SSH_METHOD.findall(text)):
+            return False
+        refused_methods.update(method for method, _ in _SSH_METHOD.findall(_SSH_BLOCK.split(text, 1)[0]))
+    return "password" in refused_methods and len(refused_methods) > 1
 
 
 class LocalAccounts:
@@ -117,7 +161,7 @@ class LocalAccounts:
 
     def list_logins(self, stack: PamStack) -> list[str]:
         """Return the users who can log in to a service with a password, without the machine's administrators."""
-        if not stack.uses("pam_unix.so"):
+        if not stack.has_logins or not stack.uses("pam_unix.so"):
             return []
         administrators = {name for group in _ADMINISTRATORS for name in self._members(group)}
         return stack.list_admitted(
@@ -134,7 +178,8 @@ class LocalAccounts:
         if names and stack.uses("pam_shells.so"):
             yield ReadinessFact("needs-shell", str(ETC / "shells"), "yes")
         for name in names[:ACCOUNTS_MAX]:
-            yield from self.account_facts(name)
+            facts = self.account_facts(name)
+            yield from (fact for fact in facts if fact.kind != "password" or stack.checks_local_passwords)
 
     def list_homes(self, stack: PamStack) -> list[str]:
         return [os.path.normpath(self._users[name][5]) for name in self.list_logins(stack)[:ACCOUNTS_MAX]]
@@ -170,7 +215,7 @@ class LocalAccounts:
         return "expired" if is_outdated or (end and end <= today) else "open"
 
     def _home_state(self, name: str) -> str:
-        """Return what the user may do in the home directory. On the cluster's disk, that follows from the user's ID."""
+        """Return what the user may do in the home directory. On shared storage, that follows from the user's ID."""
         _, _, uid, gid, _, home, _ = self._users[name]
         if is_below(home, self._disks) or is_below(os.path.realpath(home), self._disks):
             return f"uid {uid}"

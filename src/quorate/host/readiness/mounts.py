@@ -56,6 +56,12 @@ def mount_facts(
             yield ReadinessFact("mount", entry.directory, state)
 
 
+def list_remote_directories() -> list[str]:
+    """Return the mount points below which a mere look at a path can mount something, or wait for a dead server."""
+    entries = list_entries(MOUNTS, ROOT)
+    return [entry.directory for entry in entries if _REMOTE_TYPES.fullmatch(entry.fstype) and entry.directory != "/"]
+
+
 def mount_point_fact(directory: str) -> ReadinessFact:
     """Answer another node's "mount" fact."""
     if any(

@@ -13,7 +13,7 @@ from quorate.model.sentences import LocalizedText
 from .digests import FileDigester
 from .local_services import LocalServices
 from .logins import LocalAccounts, PamStack
-from .mounts import mount_facts, mount_point_fact
+from .mounts import list_remote_directories, mount_facts, mount_point_fact
 from .network import ADDRESS_AGENTS
 from .paths import ServicePathFinder, is_below
 from .trees import unread_fact
@@ -35,7 +35,8 @@ class Surroundings:
 
     def __init__(self, request: Look) -> None:
         self._request, self._local_services = request, LocalServices(request)
-        self._accounts = LocalAccounts(FileDigester(request.salt, ()), tuple(request.disks))
+        self._shared_directories = (*request.disks, *list_remote_directories())
+        self._accounts = LocalAccounts(FileDigester(request.salt, ()), self._shared_directories)
 
     def service_results(
         self,
@@ -57,7 +58,7 @@ class Surroundings:
             settings[unit.name] = " ".join((*unit.command.argv, *variables))
         yield from self._local_services.used_facts({**settings, **path_finder.texts, **stack.texts}, pids)
         paths = [*path_finder.paths, *self._accounts.list_homes(stack)]
-        paths += [os.path.realpath(path) for path in paths if not is_below(path, self._request.disks)]
+        paths += [os.path.realpath(path) for path in paths if not is_below(path, self._shared_directories)]
         yield from mount_facts(self._request, dict.fromkeys(paths), units, path_finder.texts.values())
 
     def requested_facts(self, items: Iterable[tuple[str, str]]) -> Iterator[ReadinessFact]:

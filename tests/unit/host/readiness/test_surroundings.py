@@ -13,6 +13,7 @@ import pytest
 
 from quorate.core.readiness import find_problems, find_unchecked, follow_up_requests
 from quorate.host.readiness import local_services, logins, mounts, paths, surroundings
+from quorate.host.readiness.digests import FileDigester
 from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.words import in_words
 
@@ -208,3 +209,62 @@ def test_connections_relative_sockets_and_the_resolver_count(pair: Pair, monkeyp
     assert pair.compare(files, files) == ""
     text = pair.compare(files, files, lambda: monkeypatch.setattr(local_services, "output", lambda _: ""))
     assert all(words in text for words in ("uses dkim", "uses fpm", "uses redis", "local name server"))
+
+
+@pytest.mark.parametrize(
+    ("program", "settings", "kinds"),
+    [
+        ("postgresql", "host all all ::1/128 scram-sha-256", ""),
+        ("postgresql", "host all all ::1/128 pam", "login password"),
+        ("mariadb", "port = 3306", ""),
+        ("mariadb", "plugin_load_add = auth_pam", "login password"),
+        ("atd", "", ""),
+        ("vsftpd", "anonymous_enable=YES\nlocal_enable=NO\npam_service_name=vsftpd", ""),
+        ("vsftpd", "local_enable=YES\npam_service_name=vsftpd", "login password"),
+        ("sshd", "UsePAM yes\nKbdInteractiveAuthentication no", "login password"),
+        ("sshd", "PasswordAuthentication no", "login password"),
+        ("sshd", "PasswordAuthentication no\nKbdInteractiveAuthentication no", "login"),
+        (
+            "sshd",
+            "PasswordAuthentication no\nKbdInteractiveAuthentication no\nMatch User a\n PasswordAuthentication yes",
+            "login password",
+        ),
+        ("login", "pam_service_name=login", "login password"),
+    ],
+)
+def test_accounts_count_only_if_the_service_asks_pam(pair: Pair, program: str, settings: str, kinds: str) -> None:
+    pair.install({f"etc/pam.d/{program}": "@include common\n"})
+    facts = logins.LocalAccounts(FileDigester(b"key", ()), ()).service_facts(logins.PamStack((program,), (settings,)))
+    found_kinds = {fact.kind for fact in facts if isinstance(fact, ReadinessFact)}
+    assert found_kinds & {"login", "password"} == set(kinds.split())
+
+
+def test_a_password_that_another_module_checks_is_not_compared(pair: Pair) -> None:
+    files: Files = {"etc/pam.d/ftpd": "auth required pam_ldap.so\naccount required pam_unix.so\n"}
+    files |= shadow(f"{HASH}:20000::::::")
+    assert pair.compare(files, files | shadow("$6$other$autumn:20000::::::")) == ""
+
+
+@pytest.mark.parametrize(
+    "rule", ["auth sufficient {}", "auth [success=1 default=ignore] {}", "auth required {} apply=ann"]
+)
+def test_a_list_that_keeps_nobody_out_hides_no_account(pair: Pair, rule: str) -> None:
+    module = "pam_listfile.so item=user sense=allow file=@/etc/ftpusers"
+    files: Files = {"etc/pam.d/ftpd": f"{rule.format(module)}\n@include common\n"}
+    assert "partner" in pair.compare(files, files | {"etc/passwd": ""})
+
+
+@pytest.mark.parametrize("fstype", ["nfs4", "autofs"])
+def test_a_home_on_a_server_is_not_touched(pair: Pair, monkeypatch: pytest.MonkeyPatch, fstype: str) -> None:
+    machine, finder = pair.install(mounted("home", fstype)), paths.ServicePathFinder()
+    finder.follow_parameters({"config": f"{pair.root}/etc/ftpd.conf"})
+    stack, touched_paths = surroundings.follow_pam(finder, (), ()), list[str]()
+    for name in ("stat", "lstat"):
+        call = getattr(os, name)
+        monkeypatch.setattr(
+            os, name, lambda path, call=call, **more: touched_paths.append(str(path)) or call(path, **more)
+        )
+    candidate = Candidate(id="ftp", standard="ocf", agent="ftpd", is_active=True)
+    results = list(machine.service_results(candidate, finder, (), {1}, stack))
+    assert ReadinessFact("mount", f"{pair.root}/home", "remote") in results
+    assert [path for path in touched_paths if path.startswith(f"{pair.root}/home")] == []
