@@ -21,7 +21,7 @@ _ONE_SIDED_KINDS = frozenset(
     guarded-socket from package alternative on-disk local-group leads-to-disk link optional lines tree-files
     journal older-map map-entries unsalted
     content key certificate certificate-from certificate-for certificate-key confined disk-kind mount-point
-    resolver needs-shell unlisted-shell
+    resolver needs-shell unlisted-shell partly-searched
     """.split()
 )
 # These describe the thing that a fact of another kind says to exist.
@@ -120,11 +120,16 @@ def list_questions(comparison: ComparedService) -> Iterator[tuple[str, tuple[str
 
 
 def list_compared_items(comparison: ComparedService) -> dict[str, tuple[str, ...]]:
-    """Return the names of what both nodes have reported, by topic. Of "data", only the presence and access count."""
+    """Return the names of what both nodes have reported, by topic. Of "data", only the presence and access count.
+
+    "partly-searched" has the directories that may name or hold further paths, which nobody has compared.
+    """
     items: dict[str, set[str]] = {}
     for key, fact in comparison.facts_on_reference.items():
         if fact.kind == "serves":
             topic = "ports"
+        elif fact.kind == "partly-searched":
+            topic = fact.kind
         elif fact.kind == "package" and comparison.packages:
             topic = "packages"
         elif key not in comparison.facts or not fact.value:

@@ -213,6 +213,7 @@ def service_path_facts(
         is_configuration = is_below(pattern, ("/etc", "/usr/local")) or has_configuration_name(pattern)
         if is_configuration and not is_below(pattern, cluster_mount_points):
             yield pattern_fact(pattern, digester)
+    yield from path_finder.limits.list_facts()
 
 
 def _can_create_directory(path: str) -> bool:

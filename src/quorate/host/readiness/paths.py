@@ -17,13 +17,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from itertools import islice
 from pathlib import PurePath
+from typing import TypeVar
 
 import msgspec
 
 from quorate import _build
 from quorate.base import unit_guards
 from quorate.host.process.builds import OUTSIDE_DIRECTORIES
-from quorate.model.readiness import PATHS_MAX
+from quorate.model.readiness import PATHS_MAX, ReadinessFact
 
 from .regular_files import read_small_file
 
@@ -65,6 +66,24 @@ _ASSIGNMENT = re.compile(r"""^\s*(?:export\s+|Define\s+)?([A-Za-z_]\w*)(?:=|\s+)
 _VARIABLE = re.compile(r"\$\{?([A-Za-z_]\w*)\}?")
 _COMMENT = re.compile(r"^\s*(?:[#;].*|//.*)$", re.MULTILINE)
 PEM_BLOCK = re.compile(r"-----BEGIN [A-Z0-9 ]+-----(?:(?!-----BEGIN ).)*?-----END [A-Z0-9 ]+-----", re.DOTALL)
+
+_Item = TypeVar("_Item")
+
+
+class SearchLimits:
+    """Bounds the searches for what a service reads and writes, and remembers the directories in which one ended early."""
+
+    def __init__(self) -> None:
+        self.directories: set[str] = set()
+
+    def take(self, items: Iterable[_Item], count: int, directory: str) -> list[_Item]:
+        first_items = list(islice(items, count + 1))
+        if len(first_items) > count:
+            self.directories.add(directory)
+        return first_items[:count]
+
+    def list_facts(self) -> list[ReadinessFact]:
+        return [ReadinessFact("partly-searched", directory, "yes") for directory in sorted(self.directories)]
 
 
 class PathOrigin(msgspec.Struct, frozen=True, kw_only=True):
@@ -135,6 +154,7 @@ class ServicePathFinder:
         self.texts: dict[str, str] = {}  # the content of the files that were read
         self.patterns: dict[str, None] = {}  # for `list_matches`
         self.is_truncated = False
+        self.limits = SearchLimits()
         self._variables: dict[str, str] = {}
         self._base_directories: dict[str, None] = {}
         self._pattern_directories: set[str] = set()  # The directories that only a pattern has named so far.

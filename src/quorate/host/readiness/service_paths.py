@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from itertools import islice, pairwise
+from itertools import pairwise
 
 from quorate.base.optional_files import read_text_or_empty
 from quorate.core.readiness.runtime_paths import is_created_at_runtime
@@ -14,6 +14,7 @@ from quorate.model.readiness import Candidate
 from . import network, packages, sandboxed_tests, trees
 from .loaded import is_program
 from .paths import (
+    SearchLimits,
     ServicePathFinder,
     configuration_text,
     file_type,
@@ -130,9 +131,10 @@ def add_unnamed_paths(
     directories = [path for path in finder.paths if trees.is_tree(path, skipped_paths)]
     for directory in directories:
         if finder.paths[directory].depth == 0 or directory in code_directories:
-            _add_quoted_paths(finder, islice(_list_sources(directory, skipped_paths), _SEARCHED_SOURCES_MAX))
+            sources = _list_sources(directory, skipped_paths)
+            _add_quoted_paths(finder, finder.limits.take(sources, _SEARCHED_SOURCES_MAX, directory))
     for directory in _outermost(directories):  # The pages of a web server may quote any path, so only scripts count.
-        _add_quoted_paths(finder, list_scripts(directory, skipped_paths))
+        _add_quoted_paths(finder, list_scripts(directory, skipped_paths, finder.limits))
     return _outermost(directories)
 
 
@@ -229,10 +231,10 @@ def _add_php_settings(finder: ServicePathFinder) -> None:
                     finder.add(path, program, is_optional=True)
 
 
-def list_scripts(directory: str, skipped_paths: Collection[str]) -> Iterator[str]:
+def list_scripts(directory: str, skipped_paths: Collection[str], limits: SearchLimits) -> list[str]:
     """Return the first scripts of a tree that no package has installed, without those of its libraries."""
     sources = () if is_below(directory, ("/usr/share", "/usr/lib")) else _list_sources(directory, skipped_paths)
-    return islice((path for path in sources if path.endswith(_SCRIPT_SUFFIXES)), _SEARCHED_SOURCES_MAX)
+    return limits.take((path for path in sources if path.endswith(_SCRIPT_SUFFIXES)), _SEARCHED_SOURCES_MAX, directory)
 
 
 def _add_quoted_paths(finder: ServicePathFinder, sources: Iterable[str]) -> None:

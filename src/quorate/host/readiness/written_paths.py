@@ -12,19 +12,19 @@ import pwd
 import re
 from collections import deque
 from collections.abc import Collection, Iterable, Iterator
-from itertools import islice
 from pathlib import PurePath
 
 from quorate.core.readiness.runtime_paths import is_created_at_runtime
 from quorate.core.readiness.side_files import ABSENT, DENIED, GRANTED, NEEDED
 from quorate.model.readiness import ReadinessFact
 
-from .paths import SEARCHED_ENTRIES_MAX, configuration_text, is_below, is_in_build_copy, is_unused_name
+from .mounts import list_remote_directories
+from .paths import SEARCHED_ENTRIES_MAX, SearchLimits, configuration_text, is_below, is_in_build_copy, is_unused_name
 from .rights import is_allowed
 from .service_paths import list_scripts
 from .trees import DATA_DIRECTORIES, unread_fact
 
-_PATHS_MAX = 30  # per directory, and per user for the paths that code quotes
+_PATHS_MAX = 30  # per directory, and for the paths that a script or a tree quotes
 _QUOTED_PATH = re.compile(r"""["'](/(?:var|srv|opt|data|home|mnt)/[\w./@+-]+)["']""")
 _STATE_DIRECTORY = re.compile(r"/var/lib/.+")
 _UNUSED_DIRECTORIES = (".git", "__pycache__", "lost+found", "backup", "backups", "node_modules")
@@ -39,18 +39,23 @@ def written_path_facts(
     """
     uids = {user: uid for user in users if (uid := _uid_of(user))}
     skipped_paths = {*skipped_paths, *map(os.path.realpath, skipped_paths)}
-    quoted_paths = dict.fromkeys(_quoted_directories(trees, skipped_paths)) if uids else {}
+    limits = SearchLimits()
+    quoted_paths = {tree: dict.fromkeys(_quoted_directories(tree, skipped_paths, limits)) for tree in trees if uids}
     for user, uid in uids.items():
-        paths = list(islice((path for path in quoted_paths if _can_write(uid, path)), _PATHS_MAX))
+        paths: list[str] = []
         for tree in trees:
-            paths += islice(_written_directories(uid, tree, skipped_paths), _PATHS_MAX)
+            paths += limits.take((path for path in quoted_paths[tree] if _can_write(uid, path)), _PATHS_MAX, tree)
+            paths += limits.take(_written_directories(uid, tree, skipped_paths, limits), _PATHS_MAX, tree)
         values = {path: GRANTED if _can_write(uid, os.path.dirname(path)) else NEEDED for path in paths}
         for directory in named_paths:  # A daemon may create its state as root, so none of that is needed.
             if _STATE_DIRECTORY.fullmatch(directory) and _is_local(directory, skipped_paths):
-                values |= dict.fromkeys(_own_entries(uid, directory, skipped_paths), GRANTED)
+                entries = _list_entries(directory, SEARCHED_ENTRIES_MAX, directory, limits)
+                own_paths = limits.take(_own_paths(uid, entries, skipped_paths), _PATHS_MAX, directory)
+                values |= dict.fromkeys(own_paths, GRANTED)
         for path, value in values.items():
             if path not in named_paths:
                 yield ReadinessFact("writable", f"{user} {path}", value)
+    yield from limits.list_facts()
 
 
 def writable_fact(name: str, skipped_paths: Collection[str]) -> ReadinessFact:
@@ -89,26 +94,27 @@ def _can_write(uid: int, path: str) -> bool:
         return False
 
 
-def _quoted_directories(trees: Iterable[str], skipped_paths: Collection[str]) -> Iterator[str]:
-    """Yield the directories that the service's own code names, and those of the files that it names."""
-    for tree in trees:
-        for script in list_scripts(tree, skipped_paths):
-            for path in map(os.path.normpath, _QUOTED_PATH.findall(configuration_text(script) or "")[:_PATHS_MAX]):
-                if _is_local(path, skipped_paths):
-                    yield path if os.path.isdir(path) else os.path.dirname(path)
+def _quoted_directories(tree: str, skipped_paths: Collection[str], limits: SearchLimits) -> Iterator[str]:
+    """Yield the local directories that the service's own code names, and those of the files that it names."""
+    remote_directories = list_remote_directories()
+    for script in list_scripts(tree, skipped_paths, limits):
+        paths = dict.fromkeys(map(os.path.normpath, _QUOTED_PATH.findall(configuration_text(script) or "")))
+        for path in limits.take(paths, _PATHS_MAX, tree):
+            if not is_below(path, remote_directories) and _is_local(path, skipped_paths):
+                yield path if os.path.isdir(path) else os.path.dirname(path)
 
 
-def _list_entries(directory: str, count: int) -> list[os.DirEntry[str]]:
+def _list_entries(directory: str, count: int, tree: str, limits: SearchLimits) -> list[os.DirEntry[str]]:
     with contextlib.suppress(OSError), os.scandir(directory) as entries:  # It may be a file, or gone by now.
-        return sorted(islice(entries, count), key=lambda entry: entry.name)
+        return sorted(limits.take(entries, count, tree), key=lambda entry: entry.name)
     return []
 
 
-def _written_directories(uid: int, tree: str, skipped_paths: Collection[str]) -> Iterator[str]:
+def _written_directories(uid: int, tree: str, skipped_paths: Collection[str], limits: SearchLimits) -> Iterator[str]:
     """Yield the directories nearest to the top of a tree that were opened to a user, or that are named like data."""
     pending_directories, remaining_count = deque((tree,)), SEARCHED_ENTRIES_MAX
-    while pending_directories and remaining_count:
-        entries = _list_entries(parent := pending_directories.popleft(), remaining_count)
+    while pending_directories and (remaining_count or tree not in limits.directories):
+        entries = _list_entries(parent := pending_directories.popleft(), remaining_count, tree, limits)
         remaining_count -= len(entries)
         is_parent_open = _can_write(uid, parent)
         for entry in entries:
@@ -122,13 +128,11 @@ def _written_directories(uid: int, tree: str, skipped_paths: Collection[str]) ->
                 pending_directories.append(entry.path)
 
 
-def _own_entries(uid: int, directory: str, skipped_paths: Collection[str]) -> list[str]:
-    """Return the files and directories that a user has directly in a directory of state."""
-    paths: list[str] = []
-    for entry in _list_entries(directory, SEARCHED_ENTRIES_MAX):
+def _own_paths(uid: int, entries: Iterable[os.DirEntry[str]], skipped_paths: Collection[str]) -> Iterator[str]:
+    """Yield the files and directories that a user has among the entries of a directory of state."""
+    for entry in entries:
         with contextlib.suppress(FileNotFoundError):
             if entry.path in skipped_paths or entry.is_symlink() or not (entry.is_dir() or entry.is_file()):
                 continue
-            if len(paths) < _PATHS_MAX and entry.stat().st_uid == uid and _can_write(uid, entry.path):
-                paths.append(entry.path)
-    return paths
+            if entry.stat().st_uid == uid and _can_write(uid, entry.path):
+                yield entry.path

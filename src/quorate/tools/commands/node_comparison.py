@@ -80,10 +80,15 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
         parts = [say(f"readiness.count-{topic}", count=count) for topic, count in counts.items() if count]
         if any("network" in item.items or "system" in item.items for item in comparisons):
             parts.append(say("readiness.settings"))
-        if parts and (data := _local_data(comparisons)):
+        if not parts:
+            return say("readiness.no-coverage")
+        coverage = say("readiness.coverage", parts=tuple(parts))
+        if data := _local_data(comparisons):
             paths = tuple(sorted({path for service_paths in data.values() for path in service_paths}))
-            return say("readiness.coverage-without-data", parts=tuple(parts), names=tuple(data), paths=paths)
-        return say("readiness.coverage", parts=tuple(parts)) if parts else say("readiness.no-coverage")
+            coverage = say("readiness.coverage-without-data", parts=tuple(parts), names=tuple(data), paths=paths)
+        if directories := {path for item in comparisons for path in item.items.get("partly-searched", ())}:
+            return say("readiness.coverage-in-part", what=coverage, paths=tuple(sorted(directories)))
+        return coverage
 
     @property
     def nodes_differ(self) -> bool:

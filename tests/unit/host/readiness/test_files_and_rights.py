@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.readiness import find_problems, follow_up_requests, runtime_paths
+from quorate.core.readiness import find_problems, follow_up_requests, list_compared, runtime_paths
 from quorate.host.readiness import look, paths, service_paths, side_files, written_paths
 from quorate.host.readiness.digests import FileDigester
 from quorate.host.readiness.file_facts import path_facts, service_path_facts
@@ -177,3 +177,61 @@ def test_a_loop_of_links_ends(root: Path) -> None:
     (root / "loop").symlink_to("loop")
     with pytest.raises(OSError, match="symbolic links"):
         read_small_file(f"{root}/loop", 9)
+
+
+def coverage_of(facts: Iterable[ReadinessFact]) -> str:
+    file = ReadinessFact("digest", "/etc/a.conf", "1")
+    compared = list_compared(answers_of((file, *facts), (file,)), {})
+    result = ReadinessCheckResult(services=(), nodes=(), problems=(), unchecked=(), at=0, took_s=0, compared=compared)
+    return in_words(result.coverage())
+
+
+@pytest.mark.parametrize("count", [2, 3])
+@pytest.mark.parametrize("limit", ["tree", "entries", "state", "state-entries", "quotes", "all-quotes"])
+def test_the_answer_says_where_the_search_for_written_paths_has_ended(
+    root: Path, monkeypatch: pytest.MonkeyPatch, limit: str, count: int
+) -> None:
+    monkeypatch.setattr(written_paths, "SEARCHED_ENTRIES_MAX" if limit.endswith("entries") else "_PATHS_MAX", 2)
+    monkeypatch.setattr(written_paths, "_QUOTED_PATH", re.compile(r"'(/[^']+)'"))
+    monkeypatch.setattr(written_paths, "_STATE_DIRECTORY", re.compile(r".*/site"))
+    (site := root / "site").mkdir()
+    for number in range(count):
+        (directory := (root if "quotes" in limit else site) / str(number)).mkdir()
+        directory.chmod(0o777)
+        if "quotes" in limit:
+            with (site / f"{number * (limit == 'all-quotes')}.php").open("a") as script:
+                script.write(f"save('{directory}/');" * 3)
+    uid = os.geteuid() or USER.pw_uid
+    for entry in site.iterdir():
+        os.chown(entry, uid, -1)
+    site.chmod(0o555)
+    named_paths, trees = ((str(site),), ()) if limit.startswith("state") else ((), (str(site),))
+    facts = written_paths.written_path_facts((pwd.getpwuid(uid).pw_name,), named_paths, trees, ())
+    assert (f"only a part of {site} was searched" in coverage_of(facts)) == (count > 2)
+
+
+@pytest.mark.parametrize("count", [2, 3])
+def test_the_answer_says_that_a_tree_has_more_scripts_than_were_searched(
+    root: Path, monkeypatch: pytest.MonkeyPatch, count: int
+) -> None:
+    monkeypatch.setattr(service_paths, "_SEARCHED_SOURCES_MAX", 2)
+    monkeypatch.setattr(service_paths.trees, "_NO_TREE", re.compile("/"))
+    for number in range(count):
+        (root / f"{number}.php").touch()
+    finder = paths.ServicePathFinder()
+    finder.add(str(root), "a site")
+    service_paths.add_unnamed_paths(finder, (), (), ())
+    facts = service_path_facts(finder, (), FileDigester(b"key", ()), ())
+    assert (f"only a part of {root} was searched" in coverage_of(facts)) == (count > 2)
+
+
+@pytest.mark.parametrize("is_remote", [False, True])
+def test_a_quoted_path_on_a_server_is_left_alone(root: Path, monkeypatch: pytest.MonkeyPatch, is_remote: bool) -> None:
+    monkeypatch.setattr(written_paths, "_QUOTED_PATH", re.compile(r"'(/[^']+)'"))
+    monkeypatch.setattr(written_paths, "list_remote_directories", lambda: [f"{root}/share"] * is_remote)
+    for name in ("site", "share"):
+        (root / name).mkdir()
+        (root / name).chmod(0o777)
+    (root / "site/index.php").write_text(f"save('{root}/share/');")
+    facts = written_paths.written_path_facts(("nobody",), (), (f"{root}/site",), ())
+    assert [fact.name for fact in facts] == ([] if is_remote else [f"nobody {root}/share"])

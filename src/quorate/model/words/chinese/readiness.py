@@ -64,6 +64,7 @@ SENTENCES: Mapping[str, str] = {
     "lost-write": "用户 {user} 无法写入 {path}，而在 {reference} 上可以：请比较其属主和权限",
     "other-hashes": "{path} 与 {reference} 上的副本仅在加盐哈希上不同{where}，因此无法确定密码是否相同：复制该文件即可确保一致",
     "coverage-without-data": "{parts:listed}，但不包括 {names:listed} 在 {paths:listed} 中的本地数据",
+    "coverage-in-part": "{what}；查找服务读写的路径时，只搜索了 {paths:listed} 的一部分",
     "push-files": "要使服务的文件保持一致，请在其元属性 `files` 中列出它们，并运行 `quorate service push NAME`",
     "coverage": "{parts:listed}",
     "no-coverage": "无",

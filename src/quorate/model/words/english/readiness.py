@@ -77,6 +77,7 @@ SENTENCES: Mapping[str, str] = {
         "the same: copy the file to be sure"
     ),
     "coverage-without-data": "{parts:listed}, but not the local data of {names:listed} in {paths:listed}",
+    "coverage-in-part": "{what}; only a part of {paths:listed} was searched for paths that a service reads or writes",
     "push-files": "to keep a service's files equal, name them in its meta attribute `files`, and run `quorate service push NAME`",
     "coverage": "{parts:listed}",
     "no-coverage": "nothing",
