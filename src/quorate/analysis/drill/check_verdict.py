@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from quorate.diagnosis.doctor import examine_cluster
 from quorate.diagnosis.doctor.failover_verdict import FailoverVerdict
+from quorate.diagnosis.doctor.verdict_gaps import Effect
 from quorate.diagnosis.doctor.verdict_sentences import VerdictParagraph, arrange_verdict
 from quorate.model.encoding.untrusted import decode_json
 from quorate.model.masking.masks import mask_commands
@@ -59,7 +60,8 @@ def format_check(result: ReadinessCheckResult, failover: FailoverVerdict) -> lis
 
 
 def _format_answer(paragraph: VerdictParagraph) -> str:
-    gaps = () if paragraph.answer is FailoverAnswer.READY else paragraph.gaps
+    is_ready = paragraph.answer is FailoverAnswer.READY
+    gaps = [gap for gap in paragraph.gaps if not is_ready and gap.effect is not Effect.CAVEAT]
     reasons = [mask_commands(in_words(gap.finding.problem)) for gap in gaps[:_REASONS_MAX]]
     if len(gaps) > _REASONS_MAX:
         reasons.append(f"`quorate doctor --json` has {len(gaps) - _REASONS_MAX} more")
