@@ -41,7 +41,7 @@ def test_the_readiness_check(monkeypatch: pytest.MonkeyPatch, hours: int, addres
     connection = MagicMock()
     connection().__enter__().ask().cib = make_state("heartbeat", "IPaddr2", more_sets=ADDRESS_BY_DAY).cib.serialize()
     monkeypatch.setattr(readiness, "Connection", connection)
-    monkeypatch.setattr(readiness, "_run_check", lambda look: look.virtual_ips)
+    monkeypatch.setattr(readiness, "_run_check", lambda look, run_dir: look.virtual_ips)
     monkeypatch.setattr(time, "time", lambda: NOW)
     monkeypatch.setenv("TZ", f"<+0{hours}>-{hours}")
     request = CouldStart(services=(), salt=b"", also={"vip": ()})

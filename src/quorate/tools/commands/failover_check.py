@@ -13,8 +13,8 @@ from lxml import etree
 from msgspec.structs import replace
 
 from quorate.core.scheduler import Cluster, unpack
-from quorate.core.scheduler.constraints import Constraints, read_constraints
-from quorate.diagnosis.doctor.order_loops import find_hidden_loops
+from quorate.core.scheduler.constraints import Constraints, list_entangled, read_constraints
+from quorate.diagnosis.doctor.order_loops import HiddenLoop, find_hidden_loops
 from quorate.diagnosis.prediction import (
     CibChanges,
     Fate,
@@ -113,7 +113,7 @@ class _Future:
             cluster = unpack(cib.root, current.now)
             self.constraints = read_constraints(cluster)
         self._state = replace(current, cib=Cib(cluster.cib))
-        self.loops = find_hidden_loops(cluster, self.constraints)
+        self.loops = find_hidden_loops(cluster, self.constraints) or self._find_loops_of_stopped_services(cluster)
         nodes = [
             node.name
             for node in cluster.ordered_nodes
@@ -126,6 +126,19 @@ class _Future:
         impacts = [(node, one) for node, loss in self._losses.items() for one in loss.services if one.origin_nodes]
         self.served_names = {impact.resource for _, impact in impacts}
         self.lost_services = {one.resource: node for node, one in impacts if one.fate in (Fate.STOPS, Fate.BLOCKED)}
+
+    def _find_loops_of_stopped_services(self, cluster: Cluster) -> list[HiddenLoop]:
+        """Return the loops that would show once the operator lets every service run."""
+        entangled = list_entangled(self.constraints.orders, self.constraints.colocations)
+        running = {rsc.top_with_bundle for node in cluster.ordered_nodes for rsc in node.running_resources}
+        if entangled <= running:
+            return []
+        root = copy.deepcopy(cluster.cib)
+        etree.strip_elements(root, "rsc_location")
+        for pair in root.iterfind("configuration//nvpair[@name='target-role']"):
+            pair.set("value", "Started")
+        settled = predict_with_transitions(self._state, CibChanges(cib=Cib(root)), separates_pending=False)[1][-1]
+        return find_hidden_loops(settled.cluster, settled.constraints)
 
     def _loss_of(self, node: str) -> NodeFails | NodeIsConfirmedOff:
         """Only a running cluster says whether a node has promised to stop without a fence device."""

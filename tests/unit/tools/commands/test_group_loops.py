@@ -7,8 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.diagnosis.prediction import LiveState
 from quorate.model.cib import Cib
-from quorate.tools.commands.change_check import find_objections
+from quorate.model.words import in_words
+from quorate.tools.commands.change_check import find_failover_objections
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from tests.unit.tools.shell.shells import CIB, Shell
@@ -51,10 +53,9 @@ def test_a_new_loop_is_refused(tmp_path: Path, lines: str, edit: str, names: str
     current = Cib.parse(shell.path.read_bytes())
     assert shell.configure(*edit.split("; "), "location ban h -inf: node1", "location off x -inf: node1").code == 0
     target = Cib.parse(shell.path.read_bytes())
-    objections = find_objections(current, target, 0, None, ())
-    assert [(item.resource, item.message.fields["names"], item.is_refusal) for item in objections] == (
-        [("h", tuple(names.split()), True)] if names else []
-    )
+    objections = find_failover_objections(LiveState(cib=current, now=0), target)
+    refusals = [set(re.findall(r"\((\w)\)", in_words(item.message))) for item in objections if item.is_refusal]
+    assert refusals == ([set(names.split())] if names else [])
     assert (simulate(shell, "-u", "node2") >= {"a", "b", "x"}) == (not names)
 
 
@@ -63,4 +64,4 @@ def test_an_earlier_loop_blocks_no_change(tmp_path: Path) -> None:
     current = Cib.parse(shell.configure("order o Mandatory: m2 m1").text.encode())
     target = Cib.parse(shell.configure("modgroup g add a").text.encode())
     assert len(target.configuration.findall("resources/group/primitive")) == 3
-    assert find_objections(current, target, 0, None, ()) == []
+    assert find_failover_objections(LiveState(cib=current, now=0), target) == []

@@ -31,4 +31,4 @@ def test_init_says_how_the_node_is_started_here(
     nodes = ["--cluster", "web", "--node", "n1=127.0.0.1", "--node", "n2=127.0.0.2", "--this", "n1"]
     files = ["--config", str(tmp_path / "quorate.toml"), "--key-file", str(tmp_path / "authkey")]
     result = CliRunner().invoke(init, [*nodes, *files], standalone_mode=False)
-    assert f"\n  4. {expected}  " in result.output
+    assert f"\n  3. {expected}  " in result.output
