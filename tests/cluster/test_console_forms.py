@@ -11,15 +11,15 @@ from urllib.parse import urljoin
 
 import pytest
 
-from quorate.lab.demonstration import console_link
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks import VIRTUAL_IP
 from quorate.lab.stacks.configuration import python_server_files
 from tests.console import chromium
 from tests.console.drafting import commit, follow, open_form, submit
 from tests.console.looks import check_look
 from tests.waiting import PATIENCE_SECONDS, until
 
+from .console_login import NODES, SETTINGS, STACK, log_in
 from .live import LiveLab, plan_cluster, retrying, start_cluster
 from .settling import wait_until_idle
 
@@ -32,9 +32,6 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore:subprocess .* is still running"),
 ]
 
-NODES = ("n1", "n2")
-SETTINGS = "/etc/quorate/quorate.toml"
-STACK = QuorateStack()
 WEB_SERVER = {"binfile": "/usr/bin/python3", "cmdline_options": "-m http.server 80 --directory /var/lib/web"}
 
 
@@ -47,12 +44,6 @@ def lab() -> LiveLab:
     text = f'log_file = "/var/log/quorate-node.log"\n{text}\n[console]\nlisten = "127.0.0.1:7480"\n'
     instance = start_cluster(dataclasses.replace(plan, files={**plan.files, SETTINGS: (text, mode)}))
     return instance
-
-
-def log_in(page: Page, lab: LiveLab, node: str) -> None:
-    page.goto(console_link(STACK, lab, node))
-    page.get_by_role("button").click()
-    page.get_by_role("link", name="Configuration", exact=True).wait_for()
 
 
 def visit(page: Page, link: Locator) -> None:

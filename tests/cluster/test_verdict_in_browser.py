@@ -12,9 +12,9 @@ from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configurat
 from tests.console import chromium
 from tests.waiting import PATIENCE_SECONDS, until
 
+from .console_login import NODES, SETTINGS, STACK, log_in
 from .live import LiveLab, plan_web_cluster, start_cluster
 from .settling import wait_until_recovered
-from .test_console_forms import NODES, SETTINGS, STACK, log_in
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.filterwarnings("ignore:subprocess .* is still running")]
 

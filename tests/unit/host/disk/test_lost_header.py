@@ -21,7 +21,7 @@ from quorate.host.disk.access import BUFFER_BYTES, DiskError, DiskFile, QuorumDi
 from quorate.model.arbiters import Arbiter, Operation, Verdict
 from tests.waiting import until
 
-from .test_disk_service import House, house  # noqa: F401 - a fixture
+from .houses import House, house  # noqa: F401 - a fixture
 
 KEYS = (b"k" * 32,)
 BLOCK = 4096
