@@ -14,6 +14,7 @@ from __future__ import annotations
 import copy
 import re
 from collections.abc import Container, Iterable, Iterator, Mapping
+from contextlib import closing
 
 import msgspec
 from lxml import etree
@@ -127,7 +128,8 @@ def plan_resource_change(
     is_changed = _serialize_without_unconfigured_nodes(staged.cib, new_nodes, configured_nodes) != etree.tostring(
         current_cib.configuration
     )
-    warnings = _verify_staged_cib(session, document, force) if is_changed else []
+    with closing(session):  # The check of the failover asks the cluster for its status.
+        warnings = _verify_staged_cib(session, document, force) if is_changed else []
     for node in new_nodes:
         if node not in configured_nodes:
             detach(node)
