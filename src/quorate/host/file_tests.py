@@ -1,11 +1,12 @@
 """Runs a service's own tests of its configuration, before its files are pushed. Each runs in a sandbox.
 
 `files-test` never runs as root, and has no network, because a user with limited rights may have set it. The tests of
-HAProxy, nginx, Apache and PHP-FPM are made from the unit's own command, and run as the unit does.
+HAProxy, nginx, Apache, BIND and PHP-FPM are made from the unit's own command, and run as the unit does.
 """
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
@@ -27,7 +28,14 @@ from .new_services import ask_systemd
 from .readiness.loaded import loaded_paths
 from .readiness.paths import ServicePathFinder
 from .readiness.sandboxed_tests import config_test_command, format_reason, service_user
-from .readiness.unit_commands import UnitCommand, build_program_test, list_tested_files, query_command
+from .readiness.unit_commands import (
+    UnitCommand,
+    build_program_test,
+    find_test_user,
+    lacks_only_zone_files,
+    list_tested_files,
+    query_command,
+)
 from .readiness.unmounts import UnmountBegun, watch_for_unmounts
 
 TEST_SECONDS = 60.0
@@ -76,7 +84,7 @@ def _find_known_test(member: ResolvedResource, command: UnitCommand, node: str) 
         candidate = Candidate(id=member.id, standard="ocf", agent=member.agent_type, parameters=member.parameters(node))
         argv, user, environment = config_test_command(candidate), service_user(candidate), {}
     else:
-        argv, user, environment = build_program_test(command.argv), command.user, command.environment
+        argv, user, environment = build_program_test(command.argv), find_test_user(command), command.environment
     if not argv:
         return None
     configuration = list_tested_files(argv)
@@ -94,6 +102,8 @@ def _run(test: _Test, mounts: tuple[str, ...]) -> FilesTestResult:
         return FilesTestResult(command=command, problem=refusal.reason, has_run=False)
     if result.code is None:
         return FilesTestResult(command=command, problem=say("drill.no-end"), has_run=False)
+    if lacks_only_zone_files(test.argv, result.out) and not all(map(os.path.ismount, mounts)):
+        return FilesTestResult(command=command, problem="", has_run=True)  # They may be on another node's disk.
     reason = format_reason(result.out or result.errors) or say("drill.exit-code", code=result.code)
     return FilesTestResult(command=command, problem=reason if result.code else "", has_run=result.code >= 0)
 

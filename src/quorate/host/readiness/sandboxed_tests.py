@@ -27,7 +27,14 @@ from quorate.model.sentences import LocalizedText, Sentence, say
 
 from .loaded import is_program, loaded_paths, parameter_paths
 from .paths import ServicePathFinder
-from .unit_commands import UnitCommand, build_program_test, list_tested_files
+from .unit_commands import (
+    UnitCommand,
+    build_bind_test,
+    build_program_test,
+    find_test_user,
+    lacks_only_zone_files,
+    list_tested_files,
+)
 
 # The services' own configuration tests, such as `nginx -t`. They find errors that the agents do not check for.
 
@@ -63,12 +70,7 @@ def _apache_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
 
 
 def _bind_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
-    """Return the test for the agent `named`, the BIND name server. A server in a chroot has none."""
-    program = shutil.which("named-checkconf")
-    if not program or parameters.get("named_rootdir", "").strip("/"):
-        return None
-    default_file = "/etc/bind/named.conf" if os.path.isdir("/etc/bind") else "/etc/named.conf"
-    return (program, parameters.get("named_config") or default_file)
+    return build_bind_test(parameters.get("named_config", ""), parameters.get("named_rootdir", ""))
 
 
 def _mysql_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
@@ -217,6 +219,7 @@ _AGENTS_NEEDING_NETWORK = (
 _EXIT_REASON = re.compile(r"ocf-exit-reason:\s*(.*)")
 _LOG_PREFIX = re.compile(r"^\S*\d{4}[-/]\d\d[-/]\d\d\S*\s+(?:[\d:.]+\s+)?|\[\w+\]\s+\d+#\d+:\s*|\(\w+\)\[\d+\]:?\s*")
 _UNRESOLVED_NAME = re.compile(r"host not found|could not resolve|failed to resolve", re.IGNORECASE)
+_LOADED_ZONE = ": loaded serial "  # BIND's test also lists each zone that is in order.
 _REASON_CHARACTERS_MAX = 300
 
 
@@ -242,6 +245,9 @@ def validation_facts(
     try:
         environ = {"PATH": candidate.environment.get("PATH", ""), "LC_ALL": "C"}
         result = run(test_command, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=CHECK_TIMEOUT_SECONDS)
+        if result.code and sandbox.disks and lacks_only_zone_files(test_command, result.out):
+            yield say("drill.on-other-node", places=sandbox.disks)
+            return
         # the result of the service's own configuration test
         yield ReadinessFact(
             "test-says",
@@ -261,7 +267,7 @@ def unit_test_facts(
     """
     if (argv := build_program_test(command.argv)) is None or not os.path.exists(argv[0]):
         return
-    sandbox = Sandbox(user=command.user, held_mounts=tuple(request.disks))
+    sandbox = Sandbox(user=find_test_user(command), held_mounts=tuple(request.disks))
     environ = {"PATH": DEFAULT_PATH, "LC_ALL": "C", **command.environment}
     try:
         test = partial(
@@ -282,6 +288,8 @@ def unit_test_facts(
         yield say("readiness.slow-query", program=argv[0], seconds=CHECK_TIMEOUT_SECONDS)
     elif result.code and (paths := tuple(path for path in later_paths if path in result.out)):
         yield say("drill.on-other-node", places=paths)
+    elif result.code and later_paths and lacks_only_zone_files(argv, result.out):
+        yield say("drill.on-other-node", places=tuple(later_paths))
     else:
         yield ReadinessFact(
             "test-says", " ".join(argv), _format_result(result.code, mask_agent_output(result.out, secrets))
@@ -389,5 +397,6 @@ def _format_result(code: int | None, text: str) -> str:
 def format_reason(text: str) -> str:
     """Return the exit reasons in a program's output, or else its last lines."""
     reasons = _EXIT_REASON.findall(text)
-    lines = reasons or [_LOG_PREFIX.sub("", line).strip() for line in text.splitlines() if line.strip()]
+    complaints = (line for line in text.splitlines() if line.strip() and _LOADED_ZONE not in line)
+    lines = reasons or [_LOG_PREFIX.sub("", line).strip() for line in complaints]
     return "; ".join(dict.fromkeys(lines[-3:]))[:_REASON_CHARACTERS_MAX]

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import errno
+import getopt
 import glob
 import os
 import pwd
 import re
+import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Any
 
 import msgspec
 
+from quorate.base.checks.programs import DEFAULT_PATH
 from quorate.host.agents.systemd_bus import SERVICE_INTERFACE
 from quorate.host.agents.unit_queries import SystemdUnit
 from quorate.model.sentences import say
@@ -40,6 +43,8 @@ _PROGRAM_TESTS = {
     ),
 }
 _KEPT_FLAGS = {"php-fpm": ("-R", "--allow-to-run-as-root", "-n", "--no-php-ini")}  # These take no value.
+_BIND_OPTIONS = "46A:c:Cd:D:E:fFgL:M:m:n:N:p:sS:t:T:U:u:vVx:X:"
+_BIND_FAILURE = re.compile(r" failed: (.*)")
 
 
 class UnitCommand(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,6 +75,8 @@ def resolve_command(properties: Mapping[str, Any]) -> UnitCommand:
 
 def build_program_test(argv: Sequence[str]) -> tuple[str, ...] | None:
     """Return the command that tests what this command would read, if the program is known."""
+    if options_of_bind := _find_bind_options(argv):
+        return build_bind_test(options_of_bind.get("-c", ""), options_of_bind.get("-t", ""))
     if not argv or (known := _PROGRAM_TESTS.get(program_name(argv[0]))) is None:
         return None
     test_options, kept_options, _ = known
@@ -77,6 +84,35 @@ def build_program_test(argv: Sequence[str]) -> tuple[str, ...] | None:
     flags = (word for word in words if word in _KEPT_FLAGS.get(program_name(argv[0]), ()))
     options = (word for pair in pairwise(words) if pair[0] in kept_options for word in pair)
     return (argv[0], *test_options, *flags, *options)
+
+
+def find_test_user(command: UnitCommand) -> str:
+    """Return the user who reads the configuration, or "" for root. BIND gives up root first, and may write its zones."""
+    user = _find_bind_options(command.argv).get("-u", command.user)
+    return "" if _is_root(user) else user
+
+
+def _find_bind_options(argv: Sequence[str]) -> dict[str, str]:
+    """Return the options of BIND, always with `-c`. Return none for another program, or if they are not understood."""
+    if not argv or program_name(argv[0]) != "named":
+        return {}
+    try:
+        return {"-c": "", **dict(getopt.getopt(list(argv[1:]), _BIND_OPTIONS)[0])}
+    except getopt.GetoptError:
+        return {}
+
+
+def build_bind_test(file: str, root_directory: str) -> tuple[str, ...] | None:
+    """Return the command that loads BIND's configuration and zones. Only root could do so in a chroot, so that has none."""
+    program = shutil.which("named-checkconf") or shutil.which("named-checkconf", path=DEFAULT_PATH)
+    if not program or root_directory.strip("/"):
+        return None
+    return (program, "-z", file or ("/etc/bind/named.conf" if os.path.isdir("/etc/bind") else "/etc/named.conf"))
+
+
+def lacks_only_zone_files(argv: Sequence[str], text: str) -> bool:
+    """Return whether BIND's test has failed only for missing files. Their names are often relative, and show no disk."""
+    return program_name(argv[0]) == "named-checkconf" and set(_BIND_FAILURE.findall(text)) == {"file not found"}
 
 
 def program_name(path: str) -> str:
