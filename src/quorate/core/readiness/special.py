@@ -10,6 +10,7 @@ It yields a severity and a localized message for each problem.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 
@@ -28,6 +29,8 @@ _WILDCARD_ADDRESSES = ("0.0.0.0", "*", "::", "")
 _ACCEPT_POLICY = "policy accept;"  # ends the header of an nftables chain that blocks nothing by default
 _DROP_POLICY = "policy drop;"
 _QUOTED_RULES_MAX = 5
+_BLOCKING_RULE = re.compile(r"(?:^| )(?:drop|reject|DROP|REJECT)(?:$|[ ;])|xt target \"REJECT")
+_ACCEPTING_RULE = re.compile(r"(?:^| )(?:accept|-j ACCEPT)(?:$| )")
 _NO_LOGIN_SHELLS = ("nologin", "false")
 
 
@@ -231,6 +234,22 @@ def _check_confinement_and_firewall(comparison: ComparedService) -> Problems:
             yield "warning", say(code, rule=extra_rule or missing_rule, reference=comparison.reference)
 
 
+def _check_outgoing_rules(comparison: ComparedService) -> Problems:
+    """Report a rule that blocks outgoing packets on this node only, or a missing exception from those that block them."""
+    if ("firewall", "output") not in comparison.facts_on_reference:
+        return
+    own_rules = comparison.node_value("firewall", "output").splitlines()
+    reference_rules = comparison.reference_value("firewall", "output").splitlines()
+    if not (blocking_rules := list(filter(_BLOCKING_RULE.search, own_rules))):
+        return
+    node, reference, owners = comparison.node, comparison.reference, comparison.address_owners
+    exceptions = filter(_ACCEPTING_RULE.search, reference_rules)
+    if rule := first_unmatched_rule(node, blocking_rules, reference, reference_rules, owners):
+        yield "warning", say("drill.firewall-has", rule=rule, reference=reference)
+    elif rule := first_unmatched_rule(reference, exceptions, node, own_rules, owners):
+        yield "warning", say("drill.firewall-lacks", rule=rule, reference=reference)
+
+
 def _check_certificates(comparison: ComparedService) -> Problems:
     """Report invalid or expiring certificates on any node, including the reference. Clients would otherwise be the
     first to notice.
@@ -329,6 +348,7 @@ _COMPARISONS = (
     _check_bound_addresses,
     _check_keys,
     _check_confinement_and_firewall,
+    _check_outgoing_rules,
     *SURROUNDING_COMPARISONS,
 )
 

@@ -26,6 +26,7 @@ from quorate.model.values import parse_digits
 APPARMOR_PROFILES = Path("/sys/kernel/security/apparmor/profiles")
 SELINUX_ENFORCE = Path("/sys/fs/selinux/enforce")
 PAM_LIMITS_PATHS = ("/etc/security/limits.conf", "/etc/security/limits.d")
+_HOOKS = ("input", "output")
 _RULE_COUNTERS = re.compile(
     r"(?:(?<!\s)\s++)?counter packets \d+ bytes \d+|\[\d+:\d+\]\s*|(?:(?<!\s)\s++)?# handle \d+"
 )
@@ -35,22 +36,27 @@ _FAIL2BAN_CHAIN = re.compile(r"\b(?:chain|jump|-j) f2b-")
 
 
 def firewall_facts() -> Iterator[ReadinessFact]:
-    """Yield the firewall rules for incoming packets, one per line and without counters. Named sets are not read,
-    because programs fill them at run time.
+    """Yield the firewall rules for incoming and outgoing packets, one per line and without counters. Named sets are not
+    read, because programs fill them at run time.
     """
     if shutil.which("nft"):
-        rules = list(_nftables_input_rules(output(["nft", "list", "ruleset"])))
+        ruleset = output(["nft", "list", "ruleset"])
+        rules_by_hook = {hook: list(_nftables_rules(ruleset, hook)) for hook in _HOOKS}
     elif shutil.which("iptables-save"):
         lines = output(["iptables-save", "-t", "filter"]).splitlines()
-        rules = [_RULE_COUNTERS.sub("", line).strip() for line in lines if line.startswith((":INPUT", "-A INPUT"))]
+        lines = [_RULE_COUNTERS.sub("", line).strip() for line in lines]
+        rules_by_hook = {
+            hook: [line for line in lines if line.startswith((f":{hook.upper()}", f"-A {hook.upper()}"))]
+            for hook in _HOOKS
+        }
     else:
         return
-    rules = [rule for rule in rules if not _FAIL2BAN_CHAIN.search(rule)]
-    yield ReadinessFact("firewall", "input", "\n".join(rules))
+    for hook, rules in rules_by_hook.items():
+        yield ReadinessFact("firewall", hook, "\n".join(rule for rule in rules if not _FAIL2BAN_CHAIN.search(rule)))
 
 
-def _nftables_input_rules(text: str) -> Iterator[str]:
-    """Yield the rules of all chains that are attached to the input hook or that those lead to, except fail2ban's."""
+def _nftables_rules(text: str, hook: str) -> Iterator[str]:
+    """Yield the rules of all chains that are attached to a hook or that those lead to, except fail2ban's."""
     chains: list[tuple[str, list[str]]] = []
     chain: list[str] = []
     for line in text.splitlines():
@@ -62,7 +68,7 @@ def _nftables_input_rules(text: str) -> Iterator[str]:
         elif rule_text:
             chain.append(rule_text)
     chains = [(name, rules) for name, rules in chains if not name.startswith("f2b-")]
-    pending = [rules for _, rules in chains if any("hook input" in rule for rule in rules)]
+    pending = [rules for _, rules in chains if any(f"hook {hook}" in rule for rule in rules)]
     while pending:
         yield from (rules := pending.pop(0))
         targets = {target for rule in rules for target in _CHAIN_TARGET.findall(rule)}

@@ -134,6 +134,10 @@ def input_chain(rule: str, name: str = "input") -> str:
     return f"table inet t {{\nchain {name} {{\ntype filter hook input priority filter; policy accept;\n{rule}\n}}\n}}\n"
 
 
+def output_chain(rule: str) -> str:
+    return input_chain(rule).replace("input", "output")
+
+
 @pytest.mark.parametrize(
     ("on_n1", "on_n2", "expected"),
     [
@@ -147,6 +151,12 @@ def input_chain(rule: str, name: str = "input") -> str:
         ("", input_chain("tcp dport 53 accept").replace("policy accept", "policy drop"), ["readiness.firewall-opens"]),
         ("", input_chain("iif lo accept").replace("policy accept", "policy drop"), ["readiness.firewall-drops"]),
         ("", input_chain("log", "f2b-chain") + input_chain("tcp dport 443 drop"), ["drill.firewall-has"]),
+        ("", output_chain("ip daddr != 127.0.0.0/8 tcp dport { 25, 587 } drop"), ["drill.firewall-has"]),
+        ("", output_chain("jump mail") + "chain mail {\nreject with tcp reset\n}\n", ["drill.firewall-has"]),
+        ("", output_chain("").replace("policy accept", "policy drop"), ["drill.firewall-has"]),
+        (output_chain("tcp dport 25 accept\ndrop"), output_chain("drop"), ["drill.firewall-lacks"]),
+        (output_chain("ip daddr 10.0.0.2 drop"), output_chain("ip daddr 10.0.0.1 drop"), []),
+        (output_chain("tcp dport 25 drop\naccept"), output_chain("fib daddr type local jump DOCKER"), []),
     ],
 )
 def test_a_firewall_may_name_the_peer_and_ban_clients(
@@ -202,7 +212,7 @@ def test_bind_is_tested_with_the_file_that_it_reads(
 ) -> None:
     monkeypatch.setattr(sandboxed_tests.shutil, "which", lambda name: name)
     monkeypatch.setattr(os.path, "isdir", lambda _: is_debian)
-    assert sandboxed_tests._bind_test(parameters) == ("named-checkconf", file)
+    assert sandboxed_tests._bind_test(parameters) == ("named-checkconf", "-z", file)
 
 
 @pytest.mark.parametrize(
