@@ -19,7 +19,7 @@ _ONE_SIDED_KINDS = frozenset(
     damaged unfinished library made secret mounted unreadable-disk in-fstab nfs-init-script account-ended at-boot room
     unloadable needed-unit forbidden-path stale-map unwritable unread cannot-bind names-address serves taken activates
     guarded-socket from package alternative on-disk local-group leads-to-disk link optional lines tree-files
-    journal older-map map-entries unsalted
+    read-only journal older-map map-entries unsalted
     content key certificate certificate-from certificate-for certificate-key confined disk-kind mount-point
     resolver needs-shell unlisted-shell partly-searched
     """.split()

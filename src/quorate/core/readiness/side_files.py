@@ -13,6 +13,9 @@ GRANTED: Final = "yes"
 NEEDED: Final = "needed"  # It is granted, and the user could not create the directory if it were missing.
 DENIED: Final = "no"
 ABSENT: Final = "absent"
+READ_ONLY: Final = "read-only"
+
+_WRITTEN_DIRECTORIES = ("/var/lib/", "/var/log/", "/var/spool/", "/var/cache/")
 
 
 def _check_writable_paths(comparison: ComparedService) -> Problems:
@@ -22,8 +25,22 @@ def _check_writable_paths(comparison: ComparedService) -> Problems:
         value = comparison.node_value("writable", fact.name)
         if value == DENIED:
             yield "warning", say("readiness.lost-write", user=user, path=path, reference=comparison.reference)
+        elif value == READ_ONLY:
+            yield "warning", say("readiness.read-only", path=path, reference=comparison.reference)
         elif (value, fact.value) == (ABSENT, NEEDED):
             yield "warning", say("drill.no-path", path=path, by="", reference=comparison.reference)
+
+
+def _check_read_only_directories(comparison: ComparedService) -> Problems:
+    """Report the named directories that are meant for writing. Programs and pages may well be mounted read-only."""
+    for fact in comparison.node_facts("read-only"):
+        if not comparison.reference_value("has-files", fact.name) or comparison.reference_value("read-only", fact.name):
+            continue
+        owner = comparison.reference_value("owner", fact.name).partition(":")[0]
+        is_opened = comparison.reference_value("mode", fact.name)[-2:].strip("0145") != ""  # to its group or to all
+        is_given = is_opened or (owner != "root" and comparison.reference_value("user", owner))
+        if fact.name.startswith(_WRITTEN_DIRECTORIES) or is_given:
+            yield "warning", say("readiness.read-only", path=fact.name, reference=comparison.reference)
 
 
 def _check_maps(comparison: ComparedService) -> Problems:
@@ -45,4 +62,4 @@ def _check_journals(comparison: ComparedService) -> Problems:
             )
 
 
-SIDE_FILE_COMPARISONS = (_check_writable_paths, _check_maps, _check_journals)
+SIDE_FILE_COMPARISONS = (_check_writable_paths, _check_read_only_directories, _check_maps, _check_journals)

@@ -16,6 +16,7 @@ from quorate.model.readiness import ReadinessFact
 
 from .digests import FileDigester, significant_lines, without_salted_hashes
 from .loaded import is_program
+from .mounts import is_read_only, list_remote_directories
 from .paths import (
     SEARCHED_ENTRIES_MAX,
     ServicePathFinder,
@@ -141,16 +142,19 @@ def unwritable_facts(paths: Iterable[str], user: str) -> Iterator[ReadinessFact]
 
 
 def directory_content_facts(paths: Iterable[str], cluster_mount_points: Sequence[str]) -> Iterator[ReadinessFact]:
-    """Yield for each directory outside /etc whether it has files that a service would miss.
+    """Yield for each directory outside /etc whether it has files that a service would miss, and if it is read-only.
 
     The cluster's file systems are skipped, also if a symbolic link leads there, because their files move with the service.
     """
     mount_points = [os.path.realpath(mount_point) for mount_point in cluster_mount_points]
+    remote_directories = list_remote_directories()
     for path in paths:
         real_path = os.path.realpath(path)
         if os.path.isdir(path) and not is_below(real_path, ("/etc", *mount_points)):
             has_files = is_database(real_path) or _has_files(real_path, mount_points)
             yield ReadinessFact("has-files", path, "unknown" if has_files is None else "yes" if has_files else "no")
+            if is_read_only(real_path, remote_directories):
+                yield ReadinessFact("read-only", path, "yes")
 
 
 def _has_files(directory: str, skipped_directories: Sequence[str]) -> bool | None:

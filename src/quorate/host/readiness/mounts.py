@@ -103,3 +103,11 @@ def _content_state(directory: str) -> str:
         return "filled"
     except FileNotFoundError:
         return "empty"
+
+
+def is_read_only(path: str, remote_directories: Collection[str]) -> bool:
+    """Return whether the kernel refuses all writes to the local file system of a path. A server is not asked."""
+    try:
+        return not is_below(os.path.realpath(path), remote_directories) and bool(os.statvfs(path).f_flag & os.ST_RDONLY)
+    except (FileNotFoundError, NotADirectoryError):  # The service deletes its data at any time.
+        return False

@@ -15,10 +15,10 @@ from collections.abc import Collection, Iterable, Iterator
 from pathlib import PurePath
 
 from quorate.core.readiness.runtime_paths import is_created_at_runtime
-from quorate.core.readiness.side_files import ABSENT, DENIED, GRANTED, NEEDED
+from quorate.core.readiness.side_files import ABSENT, DENIED, GRANTED, NEEDED, READ_ONLY
 from quorate.model.readiness import ReadinessFact
 
-from .mounts import list_remote_directories
+from .mounts import is_read_only, list_remote_directories
 from .paths import SEARCHED_ENTRIES_MAX, SearchLimits, configuration_text, is_below, is_in_build_copy, is_unused_name
 from .rights import is_allowed
 from .service_paths import list_scripts
@@ -39,7 +39,7 @@ def written_path_facts(
     """
     uids = {user: uid for user in users if (uid := _uid_of(user))}
     skipped_paths = {*skipped_paths, *map(os.path.realpath, skipped_paths)}
-    limits = SearchLimits()
+    limits, remote_directories = SearchLimits(), list_remote_directories()
     quoted_paths = {tree: dict.fromkeys(_quoted_directories(tree, skipped_paths, limits)) for tree in trees if uids}
     for user, uid in uids.items():
         paths: list[str] = []
@@ -53,7 +53,7 @@ def written_path_facts(
                 own_paths = limits.take(_own_paths(uid, entries, skipped_paths), _PATHS_MAX, directory)
                 values |= dict.fromkeys(own_paths, GRANTED)
         for path, value in values.items():
-            if path not in named_paths:
+            if path not in named_paths and not is_read_only(path, remote_directories):
                 yield ReadinessFact("writable", f"{user} {path}", value)
     yield from limits.list_facts()
 
@@ -66,6 +66,8 @@ def writable_fact(name: str, skipped_paths: Collection[str]) -> ReadinessFact:
         return ReadinessFact("writable", name, GRANTED)
     try:
         os.stat(path)
+        if is_read_only(path, list_remote_directories()):
+            return ReadinessFact("writable", name, READ_ONLY)
     except (FileNotFoundError, NotADirectoryError):
         return ReadinessFact("writable", name, ABSENT)
     except OSError as error:

@@ -15,7 +15,7 @@ import pytest
 from quorate.core.readiness import find_problems, follow_up_requests, list_compared, runtime_paths
 from quorate.host.readiness import look, paths, service_paths, side_files, written_paths
 from quorate.host.readiness.digests import FileDigester
-from quorate.host.readiness.file_facts import path_facts, service_path_facts
+from quorate.host.readiness.file_facts import directory_content_facts, path_facts, service_path_facts
 from quorate.host.readiness.regular_files import read_small_file
 from quorate.model.comparison import Comparison
 from quorate.model.readiness import Look, PrimitiveReport, Readiness, ReadinessFact
@@ -235,3 +235,30 @@ def test_a_quoted_path_on_a_server_is_left_alone(root: Path, monkeypatch: pytest
     (root / "site/index.php").write_text(f"save('{root}/share/');")
     facts = written_paths.written_path_facts(("nobody",), (), (f"{root}/site",), ())
     assert [fact.name for fact in facts] == ([] if is_remote else [f"nobody {root}/share"])
+
+
+def mount_read_only(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "statvfs", lambda _: os.statvfs_result((0,) * 8 + (os.ST_RDONLY, 255)))
+
+
+def test_uploads_on_a_read_only_file_system(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (root / "uploads").mkdir()
+    (root / "uploads").chmod(0o777)
+    answers = answers_of(written_paths.written_path_facts(("nobody",), (), (str(root),), ()), ())
+    request = Look(node="n2", candidates=(), salt=b"key", also=follow_up_requests(answers)["n2"])
+    assert warnings_of(answers, {"n2": look.collect_readiness(request)}) == ""
+    mount_read_only(monkeypatch)
+    assert f"{root}/uploads is on a read-only" in warnings_of(answers, {"n2": look.collect_readiness(request)})
+    assert list(written_paths.written_path_facts(("nobody",), (), (str(root),), ())) == []
+
+
+@pytest.mark.parametrize(("mode", "is_reported"), [(0o770, True), (0o755, False)])
+def test_a_named_directory_on_a_read_only_file_system(
+    root: Path, monkeypatch: pytest.MonkeyPatch, mode: int, is_reported: bool
+) -> None:
+    root.chmod(mode)
+    writable = [*facts_of(root), *directory_content_facts((str(root),), ())]
+    mount_read_only(monkeypatch)
+    read_only = [*facts_of(root), *directory_content_facts((str(root),), ())]
+    assert ("read-only" in warnings_of(answers_of(writable, read_only))) == is_reported
+    assert warnings_of(answers_of(read_only, read_only)) == warnings_of(answers_of(read_only, writable)) == ""

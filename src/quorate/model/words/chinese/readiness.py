@@ -61,6 +61,7 @@ SENTENCES: Mapping[str, str] = {
     "firewall-opens": "防火墙会丢弃没有规则接受的所有数据包，与 {reference} 的不同：请确认 {rules:row} 包含服务的 TCP 和 UDP 端口",
     "older-map": "{name} 比 {by} 旧：请对该文件运行 `postmap` 或 `postalias`",
     "left-journal": "{path} 带有日志文件 {name}，而在 {reference} 上没有：服务可能会应用旧的更改，或拒绝加载该文件",
+    "read-only": "{path} 位于只读文件系统上，而在 {reference} 上不是：请检查磁盘错误，并以可写方式挂载",
     "lost-write": "用户 {user} 无法写入 {path}，而在 {reference} 上可以：请比较其属主和权限",
     "other-hashes": "{path} 与 {reference} 上的副本仅在加盐哈希上不同{where}，因此无法确定密码是否相同：复制该文件即可确保一致",
     "coverage-without-data": "{parts:listed}，但不包括 {names:listed} 在 {paths:listed} 中的本地数据",

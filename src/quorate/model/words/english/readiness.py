@@ -71,6 +71,7 @@ SENTENCES: Mapping[str, str] = {
     ),
     "older-map": "{name} is older than {by}: run `postmap` or `postalias` on that file",
     "left-journal": "{path} has the journal {name}, and has none on {reference}: the service may apply old changes, or refuse the file",
+    "read-only": "{path} is on a read-only file system, but not on {reference}: look for disk errors, and mount it for writing",
     "lost-write": "the user {user} cannot write {path}, but can on {reference}: compare its owner and mode",
     "other-hashes": (
         "{path} differs from the copy on {reference} only in salted hashes{where}, so the passwords may or may not be "
