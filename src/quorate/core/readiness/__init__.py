@@ -81,6 +81,7 @@ _DEFECT_RULES: Mapping[str, tuple[str, Severity]] = {
     "needed-unit": ("readiness.no-needed-unit", "error"),
     "forbidden-path": ("readiness.forbidden-path", "error"),
     "unwritable": ("readiness.unwritable", "error"),
+    "stale-copy": ("readiness.stale-copy", "warning"),  # in a chroot
     "stale-map": ("readiness.stale-map", "warning"),
     "unreadable-disk": ("drill.unreadable-disk", "error"),
 }

@@ -21,7 +21,7 @@ _ONE_SIDED_KINDS = frozenset(
     guarded-socket from package alternative on-disk local-group leads-to-disk link optional lines tree-files
     read-only journal older-map map-entries unsalted
     content key certificate certificate-from certificate-for certificate-key confined disk-kind mount-point
-    resolver needs-shell unlisted-shell partly-searched
+    resolver needs-shell unlisted-shell partly-searched stale-copy
     """.split()
 )
 # These describe the thing that a fact of another kind says to exist.
@@ -123,9 +123,12 @@ def list_compared_items(comparison: ComparedService) -> dict[str, tuple[str, ...
     """Return the names of what both nodes have reported, by topic. Of "data", only the presence and access count.
 
     "partly-searched" has the directories that may name or hold further paths, which nobody has compared.
+    "local-services" has the programs outside the cluster, of which at most the main configuration file was compared.
     """
     items: dict[str, set[str]] = {}
     for key, fact in comparison.facts_on_reference.items():
+        if fact.kind == "local-service" and fact.value:
+            items.setdefault("local-services", set()).add(fact.value)
         if fact.kind == "serves":
             topic = "ports"
         elif fact.kind == "partly-searched":

@@ -1,7 +1,8 @@
 """Finds the programs outside the cluster that a service talks to on its own node, such as a milter, php-fpm or a cache.
 
 The active node reports each listener that the service's configuration names or that its processes are connected to. The
-other nodes are then asked whether anything listens there. No socket is ever connected to.
+other nodes are then asked whether anything listens there, and about the program's main configuration file. No socket is
+ever connected to.
 """
 
 from __future__ import annotations
@@ -20,9 +21,14 @@ from quorate.base.unit_guards import GuardFiles
 from quorate.model.agents.programs import is_valid_name, unit_name
 from quorate.model.readiness import Look, ReadinessFact
 
+from .digests import FileDigester
+from .file_facts import path_facts
+from .paths import has_configuration_name, is_below
 from .units import query_units
 
 RESOLVER_FILE = "/etc/resolv.conf"
+ETC = "/etc"
+_MAIN_FILES_MAX = 4  # per program
 _PID = re.compile(r'\("([^"]*)",pid=(\d+)')
 _LOOPBACK = r"(?<![\w.:-])(?:localhost|127(?:\.\d{1,3}){3}|::1)(?![\w.-])|(?<=:)(?:localhost|127(?:\.\d{1,3}){3})\b"
 _LOOPBACK_PORT = re.compile(rf"(?:{_LOOPBACK})\]?[:#](\d{{1,5}})\b|\b(\d{{1,5}})@(?:{_LOOPBACK})")
@@ -30,7 +36,7 @@ _HOST_SETTING = re.compile(rf"""(?:host|server|address)\w*["']?[\s=:>]+["']?(?:{
 _PORT_SETTING = re.compile(r"""port["']?[\s=:>]+["']?(\d{1,5})\b""", re.IGNORECASE)
 _RESOLVER_SETTING = re.compile(rf"\bresolver\s+\[?(?:{_LOOPBACK})(?!\]?:\d)")
 _SOCKET_PATH = re.compile(r"[\w./@+-]+")
-_NAME_SERVER = re.compile(r"^nameserver\s+(\S+)", re.MULTILINE)
+NAME_SERVER = re.compile(r"^nameserver\s+(\S+)", re.MULTILINE)
 _WILDCARDS = ("*", "0.0.0.0", "::")
 _SYSTEM_SOCKETS = ("/run/systemd/", "/run/user/", "/run/dbus/", "/run/quorate/", "/run/nscd/", "/dev/")
 # The libraries of these daemons know their sockets, so a configuration names only the daemon or its PAM module.
@@ -123,6 +129,22 @@ class LocalServices:
         for socket, origin in origins.items():
             if not self._is_run_by_cluster(socket):
                 yield ReadinessFact("local-service", socket.name, socket.program, origin)
+                yield from self._main_file_facts(socket, texts)
+
+    def _main_file_facts(self, socket: Socket, known_paths: Collection[str]) -> Iterator[ReadinessFact]:
+        """Yield the content of the files in /etc that a listener's command names, or that are named after its program.
+
+        Another node's program may work with other files, so they are optional.
+        """
+        words = re.split(r"[\0 =()]", read_text_or_empty(f"/proc/{min(socket.pids)}/cmdline"))
+        words += (f"{ETC}/{socket.program}.conf", f"{ETC}/{socket.program}/{socket.program}.conf")
+        paths = dict.fromkeys(os.path.normpath(word) for word in words if has_configuration_name(word))
+        digester = FileDigester(self._request.salt, self._request.marks)
+        for path in [path for path in paths if is_below(path, (ETC,)) and path not in known_paths][:_MAIN_FILES_MAX]:
+            if not is_below(os.path.realpath(path), self._request.disks) and os.path.isfile(path):
+                facts = path_facts(path, socket.program, digester)
+                yield from (fact for fact in facts if fact.kind in ("path", "link", "digest", "unread"))
+                yield ReadinessFact("optional", path, "yes")
 
     def listener_fact(self, name: str) -> ReadinessFact:
         """Answer another node's "local-service" fact."""
@@ -131,7 +153,7 @@ class LocalServices:
 
     def resolver_facts(self) -> Iterator[ReadinessFact]:
         """Yield a fact if this node asks only name servers of its own, and none of them listens."""
-        servers = _NAME_SERVER.findall(read_text_or_empty(RESOLVER_FILE))
+        servers = NAME_SERVER.findall(read_text_or_empty(RESOLVER_FILE))
         if not servers or not all(map(_is_loopback, servers)):
             return
         listeners = [

@@ -178,7 +178,11 @@ def _link_state(matches: Sequence[Nic]) -> str:
 
 def hosts_file_addresses() -> dict[str, str]:
     """Return the address of each name in /etc/hosts."""
-    rows = [line.partition("#")[0].split() for line in read_text_or_empty(HOSTS_FILE).splitlines()]
+    return addresses_by_name(read_text_or_empty(HOSTS_FILE))
+
+
+def addresses_by_name(hosts_text: str) -> dict[str, str]:
+    rows = [line.partition("#")[0].split() for line in hosts_text.splitlines()]
     return {name: row[0] for row in reversed(rows) for name in row[1:]}
 
 

@@ -10,6 +10,7 @@ from quorate.model.readiness import Candidate, Look, ReadinessFact
 from quorate.model.secrets import names_a_secret
 from quorate.model.sentences import LocalizedText
 
+from .chroots import stale_copy_facts
 from .digests import FileDigester
 from .local_services import LocalServices
 from .logins import LocalAccounts, PamStack
@@ -50,6 +51,8 @@ class Surroundings:
             return
         yield from self._accounts.service_facts(stack)
         yield from self._local_services.resolver_facts()
+        if not units:  # A distribution's unit renews the copies at each start, and an agent does not.
+            yield from stale_copy_facts(path_finder, self._shared_directories)
         if not candidate.is_active:
             return
         settings = {name: f"{name}={value}" for name, value in candidate.parameters.items() if not names_a_secret(name)}

@@ -86,6 +86,8 @@ class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
         if data := _local_data(comparisons):
             paths = tuple(sorted({path for service_paths in data.values() for path in service_paths}))
             coverage = say("readiness.coverage-without-data", parts=tuple(parts), names=tuple(data), paths=paths)
+        if programs := {name for item in comparisons for name in item.items.get("local-services", ())}:
+            coverage = say("readiness.coverage-of-helpers", what=coverage, names=tuple(sorted(programs)))
         if directories := {path for item in comparisons for path in item.items.get("partly-searched", ())}:
             return say("readiness.coverage-in-part", what=coverage, paths=tuple(sorted(directories)))
         return coverage

@@ -11,8 +11,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.core.readiness import find_problems, find_unchecked, follow_up_requests
-from quorate.host.readiness import local_services, logins, mounts, paths, surroundings
+from quorate.core.readiness import find_problems, find_unchecked, follow_up_requests, list_compared
+from quorate.host.readiness import local_services, logins, look, mounts, network, paths, surroundings
 from quorate.host.readiness.digests import FileDigester
 from quorate.model.readiness import Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.words import in_words
@@ -192,6 +192,29 @@ def test_a_local_service_of_the_cluster_or_an_unused_one_raises_no_alarm(
     assert pair.compare(files, files, milter.close) == ""
 
 
+@pytest.mark.parametrize(
+    ("name", "copy", "entry"),
+    [
+        ("hosts", "10.0.0.9 unused\n", "relay"),
+        ("hosts", "10.0.0.5 relay\n", "relay"),
+        ("hosts", "# older\n10.0.0.4 relay\n", ""),
+        ("resolv.conf", "nameserver 10.0.0.8\n", "nameserver"),
+    ],
+)
+def test_a_chroot_must_know_the_names_that_the_service_uses(
+    pair: Pair, monkeypatch: pytest.MonkeyPatch, name: str, copy: str, entry: str
+) -> None:
+    monkeypatch.setattr(network, "HOSTS_FILE", str(pair.root / "etc/hosts"))
+    files: Files = {"etc/ftpd.conf": "queue @/jail\nrelayhost [relay]:25\n"}
+    for directory in ("etc", "jail/etc"):
+        files[f"{directory}/hosts"] = "10.0.0.4 relay\n10.0.0.9 unused\n"
+        files[f"{directory}/resolv.conf"] = "nameserver 10.0.0.7\n"
+    outdated = files | {f"jail/etc/{name}": copy}
+    warning = f"warning: jail/etc/{name} differs from etc/{name} in its entry for {entry}"
+    assert pair.compare(files, outdated).partition(",")[0] == (entry and warning)
+    assert pair.compare(outdated, outdated) == ""
+
+
 SOCKETS = """\
 u_str LISTEN 0 9 /var/spool/postfix/dkim/dkim.sock 10 * 0 users:(("dkim",pid=4194400,fd=3))
 u_str LISTEN 0 9 /run/php/fpm.sock 11 * 0 users:(("fpm",pid=4194401,fd=3))
@@ -209,6 +232,24 @@ def test_connections_relative_sockets_and_the_resolver_count(pair: Pair, monkeyp
     assert pair.compare(files, files) == ""
     text = pair.compare(files, files, lambda: monkeypatch.setattr(local_services, "output", lambda _: ""))
     assert all(words in text for words in ("uses dkim", "uses fpm", "uses redis", "local name server"))
+
+
+@pytest.mark.parametrize(
+    ("text", "codes"),
+    [("# signs\nMode s\n", []), ("Mode v\n", [("warning", "drill.content")]), (None, [("warning", "drill.no-path")])],
+)
+def test_the_main_file_of_a_local_service_is_compared(
+    pair: Pair, monkeypatch: pytest.MonkeyPatch, text: str | None, codes: list[tuple[str, str]]
+) -> None:
+    monkeypatch.setattr(local_services, "output", lambda _: SOCKETS.splitlines()[0])
+    monkeypatch.setattr(local_services, "ETC", str(pair.root / "etc"))
+    files: Files = {"etc/ftpd.conf": "milters = unix:dkim/dkim.sock", "etc/dkim.conf": "Mode s\n"}
+    answers = {"n1": pair.ask("n1", files), "n2": pair.ask("n2", files | {"etc/dkim.conf": text})}
+    request = Look(node="n2", candidates=(), salt=b"key", also=follow_up_requests(answers)["n2"])
+    details = {"n2": look.collect_readiness(request)}
+    assert [(found.severity, found.localized_message.code) for found in find_problems(answers, details, 0)] == codes
+    assert not find_unchecked(answers, details)
+    assert list_compared(answers, details)[0].items["local-services"] == ("dkim",)
 
 
 @pytest.mark.parametrize(

@@ -69,6 +69,7 @@ SENTENCES: Mapping[str, str] = {
         "the firewall drops all that no rule accepts, unlike that of {reference}: check that the service's TCP and UDP "
         "ports are among {rules:row}"
     ),
+    "stale-copy": "{value} differs from {by} in its entry for {name}, and a start does not renew it: copy {by} there",
     "older-map": "{name} is older than {by}: run `postmap` or `postalias` on that file",
     "left-journal": "{path} has the journal {name}, and has none on {reference}: the service may apply old changes, or refuse the file",
     "read-only": "{path} is on a read-only file system, but not on {reference}: look for disk errors, and mount it for writing",
@@ -78,6 +79,7 @@ SENTENCES: Mapping[str, str] = {
         "the same: copy the file to be sure"
     ),
     "coverage-without-data": "{parts:listed}, but not the local data of {names:listed} in {paths:listed}",
+    "coverage-of-helpers": "{what}; the configuration of {names:listed} was not compared beyond a main file in /etc",
     "coverage-in-part": "{what}; only a part of {paths:listed} was searched for paths that a service reads or writes",
     "push-files": "to keep a service's files equal, name them in its meta attribute `files`, and run `quorate service push NAME`",
     "coverage": "{parts:listed}",
