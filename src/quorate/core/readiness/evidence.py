@@ -39,6 +39,7 @@ _ALWAYS_REPORTED_KINDS = ("digest", "unit-files")  # A node of release 0.5.0 has
 TREE_QUESTION, PATTERN_QUESTION, UNIT_QUESTION = "about-tree", "about-pattern", "about-unit"
 LISTENER_QUESTION, MOUNT_QUESTION, LOGIN_QUESTION = "about-listener", "about-mount", "about-login"
 WRITABLE_QUESTION = "about-writable"
+LOADED_QUESTION = "about-loaded"  # It names many files, separated by spaces.
 _QUESTION_BY_KIND: Mapping[str, str] = {
     **{kind: kind for kind in ("path", "user", "group", "host", "locale")},
     "writable": WRITABLE_QUESTION,
@@ -53,6 +54,7 @@ _DETAIL_KINDS = {"digest": "lines", "tree": "tree-files"}  # They show whether a
 _TOPICS: Mapping[str, str] = {
     "unit": "units",
     "digest": "files",
+    "loaded": "files",
     "tree": "directories",
     "certificate": "certificates",
     "key": "certificates",
@@ -105,7 +107,10 @@ def _is_settled(comparison: ComparedService, fact: ReadinessFact) -> bool:
 
 def list_questions(comparison: ComparedService) -> Iterator[tuple[str, tuple[str, str]]]:
     """Yield the (kind, name) items that a follow-up request can supply, each with the node to ask."""
-    for node, fact in list_missing_facts(comparison):
+    missing_facts = list(list_missing_facts(comparison))
+    if loaded_paths := [fact.name for _, fact in missing_facts if fact.kind == "loaded"]:
+        yield comparison.node, (LOADED_QUESTION, " ".join(loaded_paths))
+    for node, fact in missing_facts:
         kind = fact.kind if fact.kind in _QUESTION_BY_KIND else _OWNER_KINDS.get(fact.kind, "")
         if kind in _QUESTION_BY_KIND and (kind != "tree" or ("path", fact.name) in comparison.facts):
             yield node, (_QUESTION_BY_KIND[kind], fact.name)

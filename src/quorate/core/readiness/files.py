@@ -7,6 +7,7 @@ from quorate.model.readiness import ReadinessFact
 from quorate.model.sentences import LocalizedText, say
 
 from .compared_service import ComparedService, Problems
+from .running_code import check_running_code
 from .runtime_paths import is_created_at_runtime, is_temporary_directory
 from .side_files import SIDE_FILE_COMPARISONS
 
@@ -257,5 +258,6 @@ FILE_COMPARISONS = (
     _check_trees,
     _check_links,
     _check_empty_directories,
+    check_running_code,
     *SIDE_FILE_COMPARISONS,
 )

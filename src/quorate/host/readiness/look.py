@@ -29,7 +29,13 @@ from quorate.base.nfs_init_script import NFS_INIT_SCRIPT, would_use_init_script
 from quorate.base.optional_files import read_text_or_empty
 from quorate.base.unit_guards import GuardFiles
 from quorate.core.readiness import PEER_KIND
-from quorate.core.readiness.evidence import PATTERN_QUESTION, TREE_QUESTION, UNIT_QUESTION, WRITABLE_QUESTION
+from quorate.core.readiness.evidence import (
+    LOADED_QUESTION,
+    PATTERN_QUESTION,
+    TREE_QUESTION,
+    UNIT_QUESTION,
+    WRITABLE_QUESTION,
+)
 from quorate.core.readiness.runtime_paths import is_temporary_directory
 from quorate.model.agents.packaged_units import mount_unit_directory
 from quorate.model.agents.programs import is_valid_name, unit_name
@@ -53,6 +59,7 @@ from .file_facts import (
 )
 from .paths import ServicePathFinder, configuration_text, disk_group_ids, file_type, is_below, read_text_file
 from .proposals import judge_trials
+from .running_code import RunningCode
 from .service_paths import add_unnamed_paths, follow_service, forget_created_paths, list_pids
 from .surroundings import SURROUNDING_QUESTIONS, Surroundings, follow_pam
 from .trees import tree_facts
@@ -86,7 +93,7 @@ def collect_readiness(request: Look) -> Readiness:
             [name for items in request.also.values() for kind, name in items if kind == PEER_KIND],
             own_addresses(network.list_nics(), request.virtual_ips),
         )
-        surroundings = Surroundings(request)
+        surroundings, running_code = Surroundings(request), RunningCode(request)
         reports = {
             name: PrimitiveReport(
                 facts=_encodable_facts(
@@ -94,6 +101,7 @@ def collect_readiness(request: Look) -> Readiness:
                         *_requested_facts(requested_items, digester, tuple(request.disks), request.links),
                         *_requested_path_facts(request, requested_items),
                         *surroundings.requested_facts(requested_items),
+                        *running_code.requested_facts(requested_items),
                     )
                 )
             )
@@ -121,7 +129,7 @@ def _requested_facts(
 ) -> Iterator[ReadinessFact]:
     """Yield the facts for (kind, name) items. An item that does not exist gets a fact with an empty value."""
     for kind, name in items:
-        if kind in SURROUNDING_QUESTIONS:
+        if kind in (*SURROUNDING_QUESTIONS, LOADED_QUESTION):
             continue
         if kind == "path":
             yield from path_facts(name, "", digester, disks, digest_per_line=True)
@@ -181,6 +189,7 @@ class _NodeFacts:
         self.created_mount_points |= {  # systemd creates the mount point of a mount unit.
             mount_unit_directory(candidate.agent) for candidate in candidates if candidate.standard == "systemd"
         }
+        self.running_code = RunningCode(request)
         self.sockets = network.listening_sockets()
         self.nics = network.list_nics()
         self.sysctl_facts = tuple(machine.sysctl_facts())
@@ -251,6 +260,7 @@ def _inspect_service(
             yield from tree_facts(directory, digester, skipped_paths)
     if candidate.is_active:
         yield from written_path_facts((user, *permissions.process_users(pids)), path_finder.paths, trees, skipped_paths)
+        yield from node_facts.running_code.service_facts(pids, path_finder.paths, node_facts.packages)
     file_facts = [result for result in file_results if isinstance(result, ReadinessFact)]
     yield from machine.space_facts(machine.directories_written_by_service(file_facts))
     yield from _account_facts(request, candidate, units, pids, path_finder, file_facts)

@@ -7,7 +7,6 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import pairwise
 
-from quorate.base.optional_files import read_text_or_empty
 from quorate.core.readiness.runtime_paths import is_created_at_runtime
 from quorate.model.readiness import Candidate
 
@@ -25,6 +24,7 @@ from .paths import (
     list_matches,
     read_text_file,
 )
+from .running_code import list_libraries
 from .unit_commands import program_name
 from .units import Unit
 
@@ -49,8 +49,7 @@ _GENERAL_PROGRAM = re.compile(
     r"(?:ba|da|k|z)?sh|env|true|sleep|java|node|perl|php|python|ruby|systemctl|su|runuser|start-stop-daemon|kill"
 )
 _WORKING_DIRECTORY = re.compile(r"/var/(?:lib|spool|log|cache)/(?!dpkg$|systemd$|misc$)[^/]+")
-_MAPPED_LIBRARY = re.compile(r" (/\S+\.so(?:\.\d+)*)$", re.MULTILINE)
-_SYSTEM_LIBRARY = re.compile(r"(?:/usr)?/lib(?:64)?(?:/\w+-linux-\w+)?/[^/]+")  # The packages' versions cover these.
+_SYSTEM_LIBRARY = re.compile(r"(?:/usr)?/lib(?:64)?(?:/\w+-linux-\w+)?/[^/]+")  # `running_code` covers these.
 _QUOTED_CONFIGURATION = re.compile(r"""["'](/etc/[\w./@+-]+)["']""")
 _SEARCHED_SOURCES_MAX = 200  # per tree
 _SCRIPT_SUFFIXES = (".php", ".inc", ".py", ".wsgi", ".rb", ".pl", ".cgi", ".lua", ".sh", ".js", ".env")
@@ -121,8 +120,8 @@ def add_unnamed_paths(
     if not known_programs or len(units) > 1:
         _add_surroundings(finder, units, first_paths, package_paths)
     for pid in sorted(pids):
-        for library in dict.fromkeys(_MAPPED_LIBRARY.findall(read_text_or_empty(f"/proc/{pid}/maps"))):
-            if not _SYSTEM_LIBRARY.fullmatch(library):
+        for library in list_libraries(pid):
+            if not _SYSTEM_LIBRARY.fullmatch(library) and os.path.exists(library):
                 finder.add(library, network.executable_of(pid), is_searched=False)
     code_directories = {_code_directory(path): path for path in first_paths if file_type(path) == "file"}
     for directory, path in code_directories.items():

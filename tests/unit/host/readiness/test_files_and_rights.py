@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import mmap
 import os
 import pwd
 import re
@@ -10,10 +12,11 @@ import tempfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+import msgspec
 import pytest
 
-from quorate.core.readiness import find_problems, follow_up_requests, list_compared, runtime_paths
-from quorate.host.readiness import look, paths, service_paths, side_files, written_paths
+from quorate.core.readiness import find_problems, find_unchecked, follow_up_requests, list_compared, runtime_paths
+from quorate.host.readiness import look, packages, paths, running_code, service_paths, side_files, written_paths
 from quorate.host.readiness.digests import FileDigester
 from quorate.host.readiness.file_facts import directory_content_facts, path_facts, service_path_facts
 from quorate.host.readiness.regular_files import read_small_file
@@ -262,3 +265,41 @@ def test_a_named_directory_on_a_read_only_file_system(
     read_only = [*facts_of(root), *directory_content_facts((str(root),), ())]
     assert ("read-only" in warnings_of(answers_of(writable, read_only))) == is_reported
     assert warnings_of(answers_of(read_only, read_only)) == warnings_of(answers_of(read_only, writable)) == ""
+
+
+@contextlib.contextmanager
+def load_library(path: Path) -> Iterator[None]:
+    path.write_bytes(b"\0code")
+    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ):
+        yield
+
+
+@pytest.mark.parametrize(
+    ("content", "version", "severities"),
+    [
+        (b"\0code", "1", []),
+        (b"", "1", ["error"]),
+        (b"\0cod\0", "1", ["warning"]),
+        (None, "1", ["warning"]),
+        (b"\0newer", "2", []),
+        (None, "2", []),
+    ],
+)
+def test_a_library_that_the_service_has_loaded(
+    root: Path, monkeypatch: pytest.MonkeyPatch, content: bytes | None, version: str, severities: list[str]
+) -> None:
+    monkeypatch.setattr(running_code, "_SYSTEM_DIRECTORIES", (str(root),))
+    monkeypatch.setattr(packages, "owning_packages", lambda files: dict.fromkeys(files, "libdlt"))
+    code = running_code.RunningCode(request := Look(node="n2", candidates=(), salt=b"key"))
+    with load_library(library := root / "libdlt.so.2.18"):
+        answers = answers_of(code.service_facts((os.getpid(),), (), {"libdlt": packages.Package(version="1")}), ())
+    answers["n2"] = msgspec.structs.replace(answers["n2"], packages={"libdlt": version})
+    library.unlink()
+    if content is not None:
+        library.write_bytes(content)
+    details = {"n2": look.collect_readiness(msgspec.structs.replace(request, also=follow_up_requests(answers)["n2"]))}
+    assert find_unchecked(answers, {})
+    assert not find_unchecked(answers, details)
+    problems = find_problems(answers, details, 0)
+    assert [problem.severity for problem in problems] == severities
+    assert all(str(library) in in_words(problem.localized_message) for problem in problems)
