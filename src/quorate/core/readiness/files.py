@@ -8,7 +8,7 @@ from quorate.model.sentences import LocalizedText, say
 
 from .compared_service import ComparedService, Problems
 from .running_code import check_running_code
-from .runtime_paths import is_created_at_runtime, is_temporary_directory
+from .runtime_paths import is_created_at_runtime, is_temporary_directory, may_be_left_over
 from .side_files import SIDE_FILE_COMPARISONS
 
 _NAMED_FILES_MAX = 5  # per tree
@@ -82,8 +82,24 @@ def _check_extra_paths(comparison: ComparedService) -> Problems:
             # The service still runs on the reference node, but would not start there again.
             if path.startswith("/etc/") and not is_created_at_runtime(path, fact.value):
                 yield "warning", say("drill.only-here", path=path, node=comparison.node, reference=comparison.reference)
+            elif _may_be_switch(comparison, fact):
+                yield (
+                    "warning",
+                    say("readiness.only-standby", path=path, by=fact.referenced_by, reference=comparison.reference),
+                )
         elif _has_effect(comparison, path):
             yield "warning", say("readiness.extra-file", path=path, reference=comparison.reference)
+
+
+def _may_be_switch(comparison: ComparedService, fact: ReadinessFact) -> bool:
+    """Return whether somebody has put a file where the configuration looks for one, such as a flag for maintenance."""
+    path, digest = fact.name, comparison.node_value("digest", fact.name)
+    if fact.value != "file" or not fact.referenced_by.startswith("/") or digest in ("", DATA):
+        return False
+    if comparison.node_value("from", path) or comparison.node_value("leads-to-disk", path):
+        return False  # Scripts look for optional packages.
+    is_state = path.startswith("/var/lib/") and digest != BLANK  # A daemon that runs as root has written it.
+    return not is_state and not is_created_at_runtime(path, "file") and not may_be_left_over(path)
 
 
 def _has_effect(comparison: ComparedService, path: str) -> bool:

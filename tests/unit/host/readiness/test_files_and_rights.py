@@ -303,3 +303,20 @@ def test_a_library_that_the_service_has_loaded(
     problems = find_problems(answers, details, 0)
     assert [problem.severity for problem in problems] == severities
     assert all(str(library) in in_words(problem.localized_message) for problem in problems)
+
+
+@pytest.mark.parametrize(
+    "name", ["maintenance.on", "down.html", "app.pid", "app.sock", "error_log", "logs/access", "cache/index", "app.out"]
+)
+def test_a_named_file_that_only_the_standby_has(root: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    monkeypatch.setattr(runtime_paths, "_OUTPUT_WORDS", runtime_paths._OUTPUT_WORDS - set(re.split(r"[/_]", str(root))))
+    (file := root / name).parent.mkdir(exist_ok=True)
+    (root / "site.conf").write_text(f"if (-f {file}) {{ return 503; }}")
+    finder = paths.ServicePathFinder()
+    finder.follow_parameters({"config": f"{root}/site.conf"})
+    without_file = list(service_path_facts(finder, (), FileDigester(b"key", ()), ()))
+    file.write_text("" if name.endswith(".on") else "text")
+    with_file = list(service_path_facts(finder, (), FileDigester(b"key", ()), ()))
+    expected = f"{file} exists ({root}/site.conf names it), and n1 has no such file"
+    assert warnings_of(answers_of(without_file, with_file)) == (expected if name.endswith((".on", ".html")) else "")
+    assert warnings_of(answers_of(with_file, with_file)) == ""

@@ -39,6 +39,7 @@ SENTENCES: Mapping[str, str] = {
     "missing-part": "单元 {name} 不会启动 {part}，而在 {reference} 上会",
     "extra-unit-file": "{path} 修改了单元 {name}，而 {reference} 上没有该文件",
     "forbidden-path": "只要 {name} 存在，{by} 就不会启动",
+    "only-standby": "{path} 存在（{by} 提到了它），而 {reference} 上没有该文件",
     "extra-file": "该服务会读取 {path}，而 {reference} 上没有该文件",
     "other-files": "{path} 与 {reference} 上的副本有 {count} 个文件不同：{paths:row}",
     "other-link": "{path} 指向 {value}，而在 {reference} 上指向 {other}",

@@ -41,6 +41,7 @@ SENTENCES: Mapping[str, str] = {
     "missing-part": "the unit {name} does not start {part}, as it does on {reference}",
     "extra-unit-file": "{path} changes the unit {name}, and {reference} has no such file",
     "forbidden-path": "{by} does not start while {name} exists",
+    "only-standby": "{path} exists ({by} names it), and {reference} has no such file",
     "extra-file": "the service reads {path}, and {reference} has no such file",
     "other-files": "{path} differs from the copy on {reference} in {count} {count:file|files}: {paths:row}",
     "other-link": "{path} leads to {value}, and to {other} on {reference}",
