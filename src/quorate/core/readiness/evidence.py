@@ -114,6 +114,9 @@ def list_questions(comparison: ComparedService) -> Iterator[tuple[str, tuple[str
         kind = fact.kind if fact.kind in _QUESTION_BY_KIND else _OWNER_KINDS.get(fact.kind, "")
         if kind in _QUESTION_BY_KIND and (kind != "tree" or ("path", fact.name) in comparison.facts):
             yield node, (_QUESTION_BY_KIND[kind], fact.name)
+    for fact in comparison.reference_facts("optional"):  # The node may have a file that the reference does without.
+        if not comparison.reference_value("path", fact.name) and ("path", fact.name) not in comparison.facts:
+            yield comparison.node, ("path", fact.name)
     for (kind, name), fact in comparison.facts_on_reference.items():
         if kind in _DETAIL_KINDS and fact.value != DATA and comparison.node_value(kind, name) not in ("", fact.value):
             for node, facts in (

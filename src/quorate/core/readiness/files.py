@@ -78,7 +78,7 @@ def _check_extra_paths(comparison: ComparedService) -> Problems:
         path, reference_fact = fact.name, comparison.facts_on_reference.get(("path", fact.name))
         if reference_fact is None or reference_fact.value or path in extra_paths:
             continue
-        if not comparison.node_value("optional", path):
+        if not comparison.node_value("optional", path) and not comparison.reference_value("optional", path):
             # The service still runs on the reference node, but would not start there again.
             if path.startswith("/etc/") and not is_created_at_runtime(path, fact.value):
                 yield "warning", say("drill.only-here", path=path, node=comparison.node, reference=comparison.reference)

@@ -50,6 +50,7 @@ _GENERAL_PROGRAM = re.compile(
 )
 _WORKING_DIRECTORY = re.compile(r"/var/(?:lib|spool|log|cache)/(?!dpkg$|systemd$|misc$)[^/]+")
 _SYSTEM_LIBRARY = re.compile(r"(?:/usr)?/lib(?:64)?(?:/\w+-linux-\w+)?/[^/]+")  # `running_code` covers these.
+_FILES_BY_LIBRARY = {"libwrap": ("/etc/hosts.allow", "/etc/hosts.deny")}  # Source: hosts_access(5)
 _QUOTED_CONFIGURATION = re.compile(r"""["'](/etc/[\w./@+-]+)["']""")
 _SEARCHED_SOURCES_MAX = 200  # per tree
 _SCRIPT_SUFFIXES = (".php", ".inc", ".py", ".wsgi", ".rb", ".pl", ".cgi", ".lua", ".sh", ".js", ".env")
@@ -123,6 +124,8 @@ def add_unnamed_paths(
         for library in list_libraries(pid):
             if not _SYSTEM_LIBRARY.fullmatch(library) and os.path.exists(library):
                 finder.add(library, network.executable_of(pid), is_searched=False)
+            for path in _FILES_BY_LIBRARY.get(os.path.basename(library).partition(".")[0], ()):
+                finder.add(path, library, is_optional=True)
     code_directories = {_code_directory(path): path for path in first_paths if file_type(path) == "file"}
     for directory, path in code_directories.items():
         if trees.is_tree(directory, skipped_paths) and not is_below(directory, ("/usr/share",)):

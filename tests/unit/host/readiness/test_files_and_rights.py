@@ -320,3 +320,25 @@ def test_a_named_file_that_only_the_standby_has(root: Path, monkeypatch: pytest.
     expected = f"{file} exists ({root}/site.conf names it), and n1 has no such file"
     assert warnings_of(answers_of(without_file, with_file)) == (expected if name.endswith((".on", ".html")) else "")
     assert warnings_of(answers_of(with_file, with_file)) == ""
+
+
+@pytest.mark.parametrize("on_active", [None, "# no rules"])
+@pytest.mark.parametrize("on_standby", [None, "# a comment", "mosquitto: ALL"])
+def test_the_rules_of_tcp_wrappers(
+    root: Path, monkeypatch: pytest.MonkeyPatch, on_active: str | None, on_standby: str | None
+) -> None:
+    monkeypatch.setitem(service_paths._FILES_BY_LIBRARY, "libwrap", (str(rules := root / "hosts.deny"),))
+    monkeypatch.setattr(service_paths, "_SYSTEM_LIBRARY", re.compile(".*"))
+    if on_active:
+        rules.write_text(on_active)
+    service_paths.add_unnamed_paths(finder := paths.ServicePathFinder(), (), (os.getpid(),), ())
+    assert not finder.paths
+    with load_library(root / "libwrap.so.0.7.6"):
+        service_paths.add_unnamed_paths(finder, (), (os.getpid(),), ())
+    answers = answers_of(service_path_facts(finder, (), FileDigester(b"key", ()), ()), ())
+    rules.unlink(missing_ok=True)
+    if on_standby:
+        rules.write_text(on_standby)
+    request = Look(node="n2", candidates=(), salt=b"key", also=follow_up_requests(answers)["n2"])
+    text = warnings_of(answers, {"n2": look.collect_readiness(request)})
+    assert (str(rules) in text) == bool(text) == (on_standby == "mosquitto: ALL")
