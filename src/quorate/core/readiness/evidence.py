@@ -12,6 +12,7 @@ from quorate.model.comparison import DATA
 from quorate.model.readiness import ReadinessFact
 
 from .compared_service import ComparedService
+from .runtime_paths import has_runtime_name, is_temporary_directory
 
 # A node reports these only if they apply to it: defects, what a running service does, and details of other facts.
 _ONE_SIDED_KINDS = frozenset(
@@ -131,6 +132,7 @@ def list_compared_items(comparison: ComparedService) -> dict[str, tuple[str, ...
     """Return the names of what both nodes have reported, by topic. Of "data", only the presence and access count.
 
     "partly-searched" has the directories that may name or hold further paths, which nobody has compared.
+    "mounted-data" has the data on local file systems outside the cluster.
     "local-services" has the programs outside the cluster, of which at most the main configuration file was compared.
     """
     items: dict[str, set[str]] = {}
@@ -149,7 +151,22 @@ def list_compared_items(comparison: ComparedService) -> dict[str, tuple[str, ...
             topic = "data" if fact.value == DATA or fact.kind == "has-files" else _TOPICS.get(fact.kind, "")
         if topic and not (fact.kind == "has-files" and _is_in_tree(comparison, fact.name)):
             items.setdefault(topic, set()).add(fact.name)
+    if mounted_data := set(_list_mounted_data(comparison, items)):
+        items["mounted-data"] = mounted_data
     return {topic: tuple(sorted(names)) for topic, names in sorted(items.items())}
+
+
+def _list_mounted_data(comparison: ComparedService, items: Mapping[str, set[str]]) -> Iterator[str]:
+    """Yield the local mounts that hold data. Of one that also holds something else, yield only the service's data."""
+    compared_paths = (*items.get("files", ()), *items.get("directories", ()))
+    for fact in comparison.reference_facts("mount"):
+        prefix = f"{fact.name}/"
+        if fact.value != "filled" or prefix.startswith(("/etc/", "/usr/")):
+            continue
+        paths = [fact.name]
+        if fact.name in ("/var", "/var/lib") or any(f"{path}/".startswith(prefix) for path in compared_paths):
+            paths = [path for path in items.get("data", ()) if path.startswith(prefix)]
+        yield from (path for path in paths if not is_temporary_directory(path) and not has_runtime_name(path))
 
 
 def _is_in_tree(comparison: ComparedService, path: str) -> bool:

@@ -115,9 +115,12 @@ def _local_data(comparisons: Collection[Comparison]) -> dict[str, set[str]]:
     """Return each primitive's directories of state on the nodes' own disks, whose content cannot be compared."""
     directories: dict[str, set[str]] = {}
     for comparison in comparisons:
-        for path in comparison.items.get("data", ()):
+        mounted_paths = comparison.items.get("mounted-data", ())
+        for path in (*comparison.items.get("data", ()), *mounted_paths):
             if path.startswith(("/var/lib/", "/var/spool/")):
                 directories.setdefault(comparison.service, set()).add("/".join(path.split("/")[:4]))
+            elif path in mounted_paths:
+                directories.setdefault(comparison.service, set()).add(path)
     return directories
 
 

@@ -342,3 +342,22 @@ def test_the_rules_of_tcp_wrappers(
     request = Look(node="n2", candidates=(), salt=b"key", also=follow_up_requests(answers)["n2"])
     text = warnings_of(answers, {"n2": look.collect_readiness(request)})
     assert (str(rules) in text) == bool(text) == (on_standby == "mosquitto: ALL")
+
+
+@pytest.mark.parametrize(
+    ("mount", "state", "named"),
+    [
+        ("/srv/ftp/files", "filled", "/srv/ftp/files"),
+        ("/srv/ftp/files", "remote", ""),
+        ("/opt", "filled", "/opt/app/store"),
+        ("/var", "filled", ""),
+        ("/var/log", "filled", ""),
+        ("/usr", "filled", ""),
+    ],
+)
+def test_the_answer_names_the_data_on_a_mount(mount: str, state: str, named: str) -> None:
+    facts = [ReadinessFact("digest", "/opt/app/a.conf", "1"), ReadinessFact("mount", mount, state)]
+    facts += (ReadinessFact("has-files", path, "yes") for path in ("/opt/app/store", "/var/log/app", "/usr/share/app"))
+    compared = list_compared(answers_of(facts, facts), {})
+    result = ReadinessCheckResult(services=(), nodes=(), problems=(), unchecked=(), at=0, took_s=0, compared=compared)
+    assert in_words(result.coverage()).partition("but not the local data of app in ")[2] == named
