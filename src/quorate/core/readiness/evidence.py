@@ -12,6 +12,7 @@ from quorate.model.comparison import DATA
 from quorate.model.readiness import ReadinessFact
 
 from .compared_service import ComparedService
+from .runtime_paths import has_runtime_name, is_temporary_directory
 
 # A node reports these only if they apply to it: defects, what a running service does, and details of other facts.
 _ONE_SIDED_KINDS = frozenset(
@@ -19,9 +20,9 @@ _ONE_SIDED_KINDS = frozenset(
     damaged unfinished library made secret mounted unreadable-disk in-fstab nfs-init-script account-ended at-boot room
     unloadable needed-unit forbidden-path stale-map unwritable unread cannot-bind names-address serves taken activates
     guarded-socket from package alternative on-disk local-group leads-to-disk link optional lines tree-files
-    journal older-map map-entries unsalted
+    read-only journal older-map map-entries unsalted
     content key certificate certificate-from certificate-for certificate-key confined disk-kind mount-point
-    resolver needs-shell unlisted-shell partly-searched
+    resolver needs-shell unlisted-shell partly-searched stale-copy
     """.split()
 )
 # These describe the thing that a fact of another kind says to exist.
@@ -39,6 +40,7 @@ _ALWAYS_REPORTED_KINDS = ("digest", "unit-files")  # A node of release 0.5.0 has
 TREE_QUESTION, PATTERN_QUESTION, UNIT_QUESTION = "about-tree", "about-pattern", "about-unit"
 LISTENER_QUESTION, MOUNT_QUESTION, LOGIN_QUESTION = "about-listener", "about-mount", "about-login"
 WRITABLE_QUESTION = "about-writable"
+LOADED_QUESTION = "about-loaded"  # It names many files, separated by spaces.
 _QUESTION_BY_KIND: Mapping[str, str] = {
     **{kind: kind for kind in ("path", "user", "group", "host", "locale")},
     "writable": WRITABLE_QUESTION,
@@ -53,6 +55,7 @@ _DETAIL_KINDS = {"digest": "lines", "tree": "tree-files"}  # They show whether a
 _TOPICS: Mapping[str, str] = {
     "unit": "units",
     "digest": "files",
+    "loaded": "files",
     "tree": "directories",
     "certificate": "certificates",
     "key": "certificates",
@@ -105,10 +108,16 @@ def _is_settled(comparison: ComparedService, fact: ReadinessFact) -> bool:
 
 def list_questions(comparison: ComparedService) -> Iterator[tuple[str, tuple[str, str]]]:
     """Yield the (kind, name) items that a follow-up request can supply, each with the node to ask."""
-    for node, fact in list_missing_facts(comparison):
+    missing_facts = list(list_missing_facts(comparison))
+    if loaded_paths := [fact.name for _, fact in missing_facts if fact.kind == "loaded"]:
+        yield comparison.node, (LOADED_QUESTION, " ".join(loaded_paths))
+    for node, fact in missing_facts:
         kind = fact.kind if fact.kind in _QUESTION_BY_KIND else _OWNER_KINDS.get(fact.kind, "")
         if kind in _QUESTION_BY_KIND and (kind != "tree" or ("path", fact.name) in comparison.facts):
             yield node, (_QUESTION_BY_KIND[kind], fact.name)
+    for fact in comparison.reference_facts("optional"):  # The node may have a file that the reference does without.
+        if not comparison.reference_value("path", fact.name) and ("path", fact.name) not in comparison.facts:
+            yield comparison.node, ("path", fact.name)
     for (kind, name), fact in comparison.facts_on_reference.items():
         if kind in _DETAIL_KINDS and fact.value != DATA and comparison.node_value(kind, name) not in ("", fact.value):
             for node, facts in (
@@ -123,9 +132,13 @@ def list_compared_items(comparison: ComparedService) -> dict[str, tuple[str, ...
     """Return the names of what both nodes have reported, by topic. Of "data", only the presence and access count.
 
     "partly-searched" has the directories that may name or hold further paths, which nobody has compared.
+    "mounted-data" has the data on local file systems outside the cluster.
+    "local-services" has the programs outside the cluster, of which at most the main configuration file was compared.
     """
     items: dict[str, set[str]] = {}
     for key, fact in comparison.facts_on_reference.items():
+        if fact.kind == "local-service" and fact.value:
+            items.setdefault("local-services", set()).add(fact.value)
         if fact.kind == "serves":
             topic = "ports"
         elif fact.kind == "partly-searched":
@@ -138,7 +151,22 @@ def list_compared_items(comparison: ComparedService) -> dict[str, tuple[str, ...
             topic = "data" if fact.value == DATA or fact.kind == "has-files" else _TOPICS.get(fact.kind, "")
         if topic and not (fact.kind == "has-files" and _is_in_tree(comparison, fact.name)):
             items.setdefault(topic, set()).add(fact.name)
+    if mounted_data := set(_list_mounted_data(comparison, items)):
+        items["mounted-data"] = mounted_data
     return {topic: tuple(sorted(names)) for topic, names in sorted(items.items())}
+
+
+def _list_mounted_data(comparison: ComparedService, items: Mapping[str, set[str]]) -> Iterator[str]:
+    """Yield the local mounts that hold data. Of one that also holds something else, yield only the service's data."""
+    compared_paths = (*items.get("files", ()), *items.get("directories", ()))
+    for fact in comparison.reference_facts("mount"):
+        prefix = f"{fact.name}/"
+        if fact.value != "filled" or prefix.startswith(("/etc/", "/usr/")):
+            continue
+        paths = [fact.name]
+        if fact.name in ("/var", "/var/lib") or any(f"{path}/".startswith(prefix) for path in compared_paths):
+            paths = [path for path in items.get("data", ()) if path.startswith(prefix)]
+        yield from (path for path in paths if not is_temporary_directory(path) and not has_runtime_name(path))
 
 
 def _is_in_tree(comparison: ComparedService, path: str) -> bool:

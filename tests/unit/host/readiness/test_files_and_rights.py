@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import mmap
 import os
 import pwd
 import re
@@ -10,12 +12,13 @@ import tempfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+import msgspec
 import pytest
 
-from quorate.core.readiness import find_problems, follow_up_requests, list_compared, runtime_paths
-from quorate.host.readiness import look, paths, service_paths, side_files, written_paths
+from quorate.core.readiness import find_problems, find_unchecked, follow_up_requests, list_compared, runtime_paths
+from quorate.host.readiness import look, packages, paths, running_code, service_paths, side_files, written_paths
 from quorate.host.readiness.digests import FileDigester
-from quorate.host.readiness.file_facts import path_facts, service_path_facts
+from quorate.host.readiness.file_facts import directory_content_facts, path_facts, service_path_facts
 from quorate.host.readiness.regular_files import read_small_file
 from quorate.model.comparison import Comparison
 from quorate.model.readiness import Look, PrimitiveReport, Readiness, ReadinessFact
@@ -235,3 +238,126 @@ def test_a_quoted_path_on_a_server_is_left_alone(root: Path, monkeypatch: pytest
     (root / "site/index.php").write_text(f"save('{root}/share/');")
     facts = written_paths.written_path_facts(("nobody",), (), (f"{root}/site",), ())
     assert [fact.name for fact in facts] == ([] if is_remote else [f"nobody {root}/share"])
+
+
+def mount_read_only(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "statvfs", lambda _: os.statvfs_result((0,) * 8 + (os.ST_RDONLY, 255)))
+
+
+def test_uploads_on_a_read_only_file_system(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (root / "uploads").mkdir()
+    (root / "uploads").chmod(0o777)
+    answers = answers_of(written_paths.written_path_facts(("nobody",), (), (str(root),), ()), ())
+    request = Look(node="n2", candidates=(), salt=b"key", also=follow_up_requests(answers)["n2"])
+    assert warnings_of(answers, {"n2": look.collect_readiness(request)}) == ""
+    mount_read_only(monkeypatch)
+    assert f"{root}/uploads is on a read-only" in warnings_of(answers, {"n2": look.collect_readiness(request)})
+    assert list(written_paths.written_path_facts(("nobody",), (), (str(root),), ())) == []
+
+
+@pytest.mark.parametrize(("mode", "is_reported"), [(0o770, True), (0o755, False)])
+def test_a_named_directory_on_a_read_only_file_system(
+    root: Path, monkeypatch: pytest.MonkeyPatch, mode: int, is_reported: bool
+) -> None:
+    root.chmod(mode)
+    writable = [*facts_of(root), *directory_content_facts((str(root),), ())]
+    mount_read_only(monkeypatch)
+    read_only = [*facts_of(root), *directory_content_facts((str(root),), ())]
+    assert ("read-only" in warnings_of(answers_of(writable, read_only))) == is_reported
+    assert warnings_of(answers_of(read_only, read_only)) == warnings_of(answers_of(read_only, writable)) == ""
+
+
+@contextlib.contextmanager
+def load_library(path: Path) -> Iterator[None]:
+    path.write_bytes(b"\0code")
+    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ):
+        yield
+
+
+@pytest.mark.parametrize(
+    ("content", "version", "severities"),
+    [
+        (b"\0code", "1", []),
+        (b"", "1", ["error"]),
+        (b"\0cod\0", "1", ["warning"]),
+        (None, "1", ["warning"]),
+        (b"\0newer", "2", []),
+        (None, "2", []),
+    ],
+)
+def test_a_library_that_the_service_has_loaded(
+    root: Path, monkeypatch: pytest.MonkeyPatch, content: bytes | None, version: str, severities: list[str]
+) -> None:
+    monkeypatch.setattr(running_code, "_SYSTEM_DIRECTORIES", (str(root),))
+    monkeypatch.setattr(packages, "owning_packages", lambda files: dict.fromkeys(files, "libdlt"))
+    code = running_code.RunningCode(request := Look(node="n2", candidates=(), salt=b"key"))
+    with load_library(library := root / "libdlt.so.2.18"):
+        answers = answers_of(code.service_facts((os.getpid(),), (), {"libdlt": packages.Package(version="1")}), ())
+    answers["n2"] = msgspec.structs.replace(answers["n2"], packages={"libdlt": version})
+    library.unlink()
+    if content is not None:
+        library.write_bytes(content)
+    details = {"n2": look.collect_readiness(msgspec.structs.replace(request, also=follow_up_requests(answers)["n2"]))}
+    assert find_unchecked(answers, {})
+    assert not find_unchecked(answers, details)
+    problems = find_problems(answers, details, 0)
+    assert [problem.severity for problem in problems] == severities
+    assert all(str(library) in in_words(problem.localized_message) for problem in problems)
+
+
+@pytest.mark.parametrize(
+    "name", ["maintenance.on", "down.html", "app.pid", "app.sock", "error_log", "logs/access", "cache/index", "app.out"]
+)
+def test_a_named_file_that_only_the_standby_has(root: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    monkeypatch.setattr(runtime_paths, "_OUTPUT_WORDS", runtime_paths._OUTPUT_WORDS - set(re.split(r"[/_]", str(root))))
+    (file := root / name).parent.mkdir(exist_ok=True)
+    (root / "site.conf").write_text(f"if (-f {file}) {{ return 503; }}")
+    finder = paths.ServicePathFinder()
+    finder.follow_parameters({"config": f"{root}/site.conf"})
+    without_file = list(service_path_facts(finder, (), FileDigester(b"key", ()), ()))
+    file.write_text("" if name.endswith(".on") else "text")
+    with_file = list(service_path_facts(finder, (), FileDigester(b"key", ()), ()))
+    expected = f"{file} exists ({root}/site.conf names it), and n1 has no such file"
+    assert warnings_of(answers_of(without_file, with_file)) == (expected if name.endswith((".on", ".html")) else "")
+    assert warnings_of(answers_of(with_file, with_file)) == ""
+
+
+@pytest.mark.parametrize("on_active", [None, "# no rules"])
+@pytest.mark.parametrize("on_standby", [None, "# a comment", "mosquitto: ALL"])
+def test_the_rules_of_tcp_wrappers(
+    root: Path, monkeypatch: pytest.MonkeyPatch, on_active: str | None, on_standby: str | None
+) -> None:
+    monkeypatch.setitem(service_paths._FILES_BY_LIBRARY, "libwrap", (str(rules := root / "hosts.deny"),))
+    monkeypatch.setattr(service_paths, "_SYSTEM_LIBRARY", re.compile(".*"))
+    if on_active:
+        rules.write_text(on_active)
+    service_paths.add_unnamed_paths(finder := paths.ServicePathFinder(), (), (os.getpid(),), ())
+    assert not finder.paths
+    with load_library(root / "libwrap.so.0.7.6"):
+        service_paths.add_unnamed_paths(finder, (), (os.getpid(),), ())
+    answers = answers_of(service_path_facts(finder, (), FileDigester(b"key", ()), ()), ())
+    rules.unlink(missing_ok=True)
+    if on_standby:
+        rules.write_text(on_standby)
+    request = Look(node="n2", candidates=(), salt=b"key", also=follow_up_requests(answers)["n2"])
+    text = warnings_of(answers, {"n2": look.collect_readiness(request)})
+    assert (str(rules) in text) == bool(text) == (on_standby == "mosquitto: ALL")
+
+
+@pytest.mark.parametrize(
+    ("mount", "state", "named"),
+    [
+        ("/srv/ftp/files", "filled", "/srv/ftp/files"),
+        ("/srv/ftp/files", "remote", ""),
+        ("/opt", "filled", "/opt/app/store"),
+        ("/var", "filled", ""),
+        ("/var/log", "filled", ""),
+        ("/usr", "filled", ""),
+    ],
+)
+def test_the_answer_names_the_data_on_a_mount(mount: str, state: str, named: str) -> None:
+    facts = [ReadinessFact("digest", "/opt/app/a.conf", "1"), ReadinessFact("mount", mount, state)]
+    facts += (ReadinessFact("has-files", path, "yes") for path in ("/opt/app/store", "/var/log/app", "/usr/share/app"))
+    compared = list_compared(answers_of(facts, facts), {})
+    result = ReadinessCheckResult(services=(), nodes=(), problems=(), unchecked=(), at=0, took_s=0, compared=compared)
+    assert in_words(result.coverage()).partition("but not the local data of app in ")[2] == named

@@ -41,6 +41,7 @@ SENTENCES: Mapping[str, str] = {
     "missing-part": "the unit {name} does not start {part}, as it does on {reference}",
     "extra-unit-file": "{path} changes the unit {name}, and {reference} has no such file",
     "forbidden-path": "{by} does not start while {name} exists",
+    "only-standby": "{path} exists ({by} names it), and {reference} has no such file",
     "extra-file": "the service reads {path}, and {reference} has no such file",
     "other-files": "{path} differs from the copy on {reference} in {count} {count:file|files}: {paths:row}",
     "other-link": "{path} leads to {value}, and to {other} on {reference}",
@@ -69,14 +70,17 @@ SENTENCES: Mapping[str, str] = {
         "the firewall drops all that no rule accepts, unlike that of {reference}: check that the service's TCP and UDP "
         "ports are among {rules:row}"
     ),
+    "stale-copy": "{value} differs from {by} in its entry for {name}, and a start does not renew it: copy {by} there",
     "older-map": "{name} is older than {by}: run `postmap` or `postalias` on that file",
     "left-journal": "{path} has the journal {name}, and has none on {reference}: the service may apply old changes, or refuse the file",
+    "read-only": "{path} is on a read-only file system, but not on {reference}: look for disk errors, and mount it for writing",
     "lost-write": "the user {user} cannot write {path}, but can on {reference}: compare its owner and mode",
     "other-hashes": (
         "{path} differs from the copy on {reference} only in salted hashes{where}, so the passwords may or may not be "
         "the same: copy the file to be sure"
     ),
     "coverage-without-data": "{parts:listed}, but not the local data of {names:listed} in {paths:listed}",
+    "coverage-of-helpers": "{what}; the configuration of {names:listed} was not compared beyond a main file in /etc",
     "coverage-in-part": "{what}; only a part of {paths:listed} was searched for paths that a service reads or writes",
     "push-files": "to keep a service's files equal, name them in its meta attribute `files`, and run `quorate service push NAME`",
     "coverage": "{parts:listed}",
