@@ -17,8 +17,8 @@ from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.words import LocalizedError
 from quorate.peer_requests.readiness import _for_old_sender
 
-from .test_evidence import NOW, Change, Pair, link, pem, remove, without, write
-from .test_evidence import pair as pair
+from .installations import NOW, Change, Pair, link, pem, remove, without, write
+from .installations import pair as pair
 
 SHARED_SETTINGS = (write("shared/.env", "TOKEN=old\n"), link("app/1/.env", "../../shared/.env"))
 INCLUDES = (write("conf/env", "PARTS=@/parts/*.conf\n"), write("parts/a.conf", "port 80\n"))
