@@ -57,7 +57,7 @@ NODE_PERMISSION = _family(
     "right", "What this node may do: keep services, fence, write the configuration, take over services", "right"
 )
 CONFIGURATION_SYNCED = _family("configuration_synced", "Whether this node has the current state of the cluster")
-WARNINGS = _family("warnings", "How many warnings `crm_mon` shows at the top")
+WARNINGS = _family("warnings", "How many warnings `crm_mon` shows at the top, apart from the failover's")
 CLUSTER_WAITING = _family(
     "waiting", "1 for each reason why the cluster is waiting. Otherwise there is no sample", "code"
 )
@@ -186,7 +186,9 @@ def add_samples(samples: MetricSamples, reply: StatusReply, status: ClusterStatu
     if status is not None and (verdict := _applicable_verdict(status, reply, summary_statements)) is not None:
         _add_failover_samples(samples, cluster, verdict)
     warnings = reply.banners if status is None else status.top_lines
-    samples.put(WARNINGS, len(warnings), cluster=cluster)
+    # The verdict on a failover has metrics and alerts of its own.
+    verdict_count = sum(statement.code == "failover-not-ready" for statement in summary_statements)
+    samples.put(WARNINGS, len(warnings) - verdict_count, cluster=cluster)
     for reason in reply.wait_reasons:
         samples.put(CLUSTER_WAITING, 1, cluster=cluster, code=reason.code)
     for message in reply.banner_messages:
