@@ -48,6 +48,7 @@ _SHARED_MODULES = (
     "quorate.model.words.english.flaws",
     "quorate.model.words.english.health",
     "quorate.model.words.english.keys",
+    "quorate.model.words.english.losses",
     "quorate.model.words.english.machine",
     "quorate.model.words.english.manager",
     "quorate.model.words.english.mistakes",

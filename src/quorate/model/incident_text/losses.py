@@ -43,7 +43,7 @@ def describe_briefly(loss: Fact, incident: Incident) -> Sentence:
     if sides := list_faulty_sides(loss, incident):
         side = sides[0]
         return say("losses.cut-off", node=side.nodes[0]) if side.dead_ports else _describe_own_fault(side)
-    return _describe_split(loss) if len(loss.sides) > 1 else say("cluster.mark-lost", node=loss.node)
+    return _describe_split(loss) if len(loss.sides) > 1 else say("losses.lost", node=loss.node)
 
 
 def describe_loss(loss: Fact, incident: Incident, during: str = "") -> LocalizedText:

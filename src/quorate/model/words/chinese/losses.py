@@ -32,6 +32,7 @@ SENTENCES: Mapping[str, str] = {
     "left-out": "{node} 被排除在成员之外，但 {other} 仍能收到它的心跳{during}",
     "path-broke": "{nodes:row} 与 {node} 之间的心跳路径中断",
     "cut-off": "{node} 断网",
+    "lost": "{node} 失联",
     "ports-dead": "{node} 断网：它无法通过 {ports:listed} 发送（没有载波、没有地址，或被本机防火墙拦截）",
     "paused": "{node} 停顿了 {seconds} 秒，被暂停或过载的机器会如此",
     "may-run": "它与 {nodes:listed} 失去联系，对方可能仍在运行",

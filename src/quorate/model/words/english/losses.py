@@ -38,6 +38,7 @@ SENTENCES: Mapping[str, str] = {
     "left-out": "{node} was left out of the membership, although {other} still heard it{during}",
     "path-broke": "the heartbeat path between {nodes:row} and {node} broke",
     "cut-off": "{node} was cut off",
+    "lost": "{node} was lost",
     "ports-dead": "{node} was cut off: it could not send on {ports:listed} (no carrier, no address, or a firewall of its own)",
     "paused": "{node} stood still for {seconds} s, as a paused or overloaded machine does",
     "may-run": "It lost contact with {nodes:listed}, which may be running",
