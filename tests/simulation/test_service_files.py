@@ -441,7 +441,8 @@ def test_add_supplies_the_files_that_a_node_lacks_and_remove_forgets_them(site, 
     def ask_peers(environ, request, nodes, **_):
         def answer(node):
             has_unit = (site.root(node) / unit).exists()
-            facts = (ReadinessFact("unit", "web", "present" * has_unit),) * (not request.is_probe_only)
+            unit_facts = (ReadinessFact("unit", "web", "present" * has_unit), ReadinessFact("unit-files", "web", ""))
+            facts = () if request.is_probe_only else unit_facts
             report = Readiness(node=node, services={"web-service": PrimitiveReport(facts=facts)})
             return NodeAnswer(data=encode(report))
 

@@ -103,6 +103,8 @@ def _is_settled(comparison: ComparedService, fact: ReadinessFact) -> bool:
     if fact.kind == "limits" and not comparison.reference_value("user", name):  # The name is that of a group.
         return True
     owner = comparison.facts.get((owner_kind, name))
+    if fact.kind == "unit-files" and owner is not None and not owner.value:
+        return False  # Only release 0.5.0 omits the files, and it misses some units.
     return owner is not None and owner.value != comparison.reference_value(owner_kind, name)
 
 

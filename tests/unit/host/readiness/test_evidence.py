@@ -160,3 +160,15 @@ def test_a_digest_depends_on_the_key_and_no_fact_has_the_secret(pair: Pair) -> N
 @pytest.mark.parametrize("directory", ["/srv/data", "/srv/my-data", "/srv/100% é"])
 def test_a_mount_unit_names_its_directory(directory: str) -> None:
     assert mount_unit_directory(list_mount_units(directory)[0]) == directory
+
+
+def test_a_unit_that_an_older_node_has_not_found_is_not_checked() -> None:
+    facts = {
+        "n1": (ReadinessFact("unit", "web", "present"), ReadinessFact("unit-files", "web", "/etc/web.service")),
+        "n2": (ReadinessFact("unit", "web", ""),),
+    }
+    answers = {
+        node: Readiness(node=node, services={"web": PrimitiveReport(facts=facts[node], is_active=node == "n1")})
+        for node in facts
+    }
+    assert [node for node, _ in find_unchecked(answers, {})] == ["n2"]
