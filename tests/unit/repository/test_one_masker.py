@@ -19,6 +19,7 @@ FILES_BY_REASON = {
     "the masker": "model/masking/masks.py model/masking/masked_options.py model/masking/masked_urls.py model/secrets.py",
     "its rules for text that is loaded again, and for agents": "model/masking/passwords.py model/masking/agent_output.py",
     "recognizes the mask in Pacemaker's reports": "core/scheduler/cluster/digests.py",
+    "reads whether sshd accepts passwords, and masks nothing": "host/readiness/logins.py",
     "masks one URL, and is imported by the supervisors of earlier releases": "host/arbiters/http.py",
 }
 
