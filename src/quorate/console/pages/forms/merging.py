@@ -134,7 +134,7 @@ def _merge_row(merged: MergedForm, prefix: str, base: _Row, changed: _Row, prese
 def _match_rows(base: _Rows, added: _Rows, present: _Rows, prefix: str) -> dict[str, str]:
     """Return the name that each row has in `present`, if it is there.
 
-    A row's id is only the second choice, because the shell numbers the fencing levels anew whenever it sets them, and
+    A row's id is only the second choice, because the shell renumbers the fencing levels whenever it sets them, and
     names an operation after its interval.
     """
     key_fields, rows = _KEY_FIELDS[prefix], {**base, **added}
